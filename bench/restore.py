@@ -54,7 +54,7 @@ def s3_server(folder: Path) -> Iterator[Bucket]:
     """Run versitygw over a folder, and give a bucket of it."""
     program = find_versitygw()
     if program is None:
-        raise click.ClickException("No versitygw: run `tiphys up` once, which builds it, or put it on PATH.")
+        raise click.ClickException("No versitygw: run `python -m tiphys.local.s3.build`, or put it on PATH.")
     (folder / "s3" / BUCKET).mkdir(parents=True)
     (folder / "meta").mkdir()
     address = f"127.0.0.1:{free_ports(1)[0]}"

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from operator_changes import Changes, recorded
 from platform_run import Platform, older_version, start, stop
-
-from tiphys.local.s3.state import State
 
 ITEM_SECONDS = 900
 """The first tests also download or build what the cache lacks and start a cluster, maybe on a busy machine."""
@@ -22,38 +18,17 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.timeout(ITEM_SECONDS))
 
 
-S3_SECONDS = 660.0
-"""Longer than versitygw's build may take before another server stands in."""
-
-
 UNSYNCED = "sync_binlog=0;innodb_flush_log_at_trx_commit=2"
 """A killed server loses nothing by it, only a machine that crashes, and members that come back catch up sooner."""
 
 
-NEEDS_S3 = ("backup", "restore", "game_day")
-"""Words in the names of tests whose steps talk to S3 themselves."""
-NO_TIME = "chaos"
-"""In the name of tests whose runs may not wait until it is built, but which want a place that no other has used."""
-
-
-def _needs_s3(path: Path) -> bool:
-    return path.parent.name == "scenarios" and any(word in path.stem for word in NEEDS_S3)
+LAST = ("backup", "restore", "game_day")
+"""Words in the names of scenarios that leave data and runs behind, which others do not expect."""
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Begin with what does not need S3: where the cache is empty, its server is being built meanwhile."""
-    items.sort(key=lambda item: _needs_s3(item.path))
-
-
-@pytest.fixture(scope="module", autouse=True)
-def s3_first(request: pytest.FixtureRequest) -> None:
-    """Wait for the S3 server where a test's steps talk to it, or its runs have no time to."""
-    if _needs_s3(request.path) or NO_TIME in request.path.stem:
-        home = request.getfixturevalue("platform").home
-        deadline = time.monotonic() + S3_SECONDS
-        while (state := State.load(home)).phase != "ready":
-            assert time.monotonic() < deadline, f"no S3 server after {S3_SECONDS:.0f} s: {state}"
-            time.sleep(0.2)
+    """Begin with the scenarios that want a platform as new."""
+    items.sort(key=lambda item: item.path.parent.name == "scenarios" and any(word in item.path.stem for word in LAST))
 
 
 @pytest.fixture(scope="session")

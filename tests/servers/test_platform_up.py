@@ -42,7 +42,7 @@ def test_up_status_down_up_again_and_purge(tmp_path: Path) -> None:
         assert found["up"] and found["mysql"]["version"]
         states = {part["name"]: part["state"] for part in found["parts"]}
         assert states["apiserver"] == "ready"
-        assert set(states.values()) <= {"ready", "building"}, states
+        assert set(states.values()) == {"ready"}, states
         assert len(found["nodes"]) == 2 and all(node["ready"] for node in found["nodes"])
 
         path = Path(tool(home, "kubeconfig").stdout.strip())

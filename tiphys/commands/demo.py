@@ -14,7 +14,6 @@ import click
 
 from tiphys.local.platform.record import is_up
 from tiphys.local.process.settings import default_home
-from tiphys.local.s3.state import State
 
 CLUSTER = "demo"
 
@@ -66,10 +65,6 @@ def demo(keep: bool, rows: int, fault: str) -> None:
         tiphys("up")
         tiphys("submit", "deploy-cluster", "-p", f"cluster={CLUSTER}", "-p", "servers=3", "-p", "routers=2", "--wait")
         tiphys("submit", "load-sample-data", "-p", f"cluster={CLUSTER}", "-p", f"rows={rows}", "--wait")
-        if State.load(default_home()).phase == "building":
-            click.echo(
-                "\nThe S3 server is still being built (only the first time); the drill waits for it before its report."
-            )
         verdict = tiphys(
             *("trigger", "failover-drill", "-p", f"cluster={CLUSTER}", "-p", f"fault={fault}"),
             *("--key", key, "--wait"),

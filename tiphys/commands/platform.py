@@ -94,9 +94,7 @@ def _print_next_steps(settings: Settings, was_up: bool, applied: str) -> None:
     from tiphys.local.s3.state import State
 
     click.echo(f"\nThe platform in {settings.home} {'was up already' if was_up else 'is up'}; {applied}.")
-    s3 = State.load(settings.home)
-    if s3.message:
-        click.echo(f"S3: {s3.message}.")
+    click.echo(f"S3: {State.load(settings.home).note}.")
     if warning := memory_warning(Path("/proc/meminfo").read_text()):
         click.echo(warning)
     if os.environ.get("KUBECONFIG") not in (None, "", str(settings.kubeconfig)):

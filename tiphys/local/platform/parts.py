@@ -49,7 +49,7 @@ PARTS = (
     Part("engine", "tiphys.local.engine", "workflows"),
     Part("gateway", "tiphys.local.events", "webhooks and sensors"),
 )
-"""In starting order. S3 is first because building its server takes longest; it waits for the API by itself."""
+"""In starting order. S3 is first because moto takes longest to start; it waits for the API by itself."""
 
 FOUNDATION = ("s3", "apiserver")
 """What the pods' own processes still use while they end: these two are ended last."""

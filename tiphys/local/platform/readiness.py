@@ -27,7 +27,7 @@ class Readiness:
     """What is seen of one part.
 
     Attributes:
-        state: ``ready``, ``starting``, ``building``, ``restarting``, ``absent``, ``failed``, ``stopped``.
+        state: ``ready``, ``starting``, ``restarting``, ``absent``, ``failed``, ``stopped``.
         detail: a few words more.
     """
 
@@ -37,7 +37,7 @@ class Readiness:
     @property
     def settled(self) -> bool:
         """Whether `tiphys up` need not wait for it any longer."""
-        return self.state in ("ready", "absent", "building", "failed")
+        return self.state in ("ready", "absent", "failed")
 
 
 def node_is_ready(node: dict[str, Any]) -> bool:

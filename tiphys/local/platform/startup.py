@@ -196,7 +196,7 @@ async def _wait_until_taken_over(settings: Settings) -> None:
 
 
 async def wait_for_parts(settings: Settings, kube: Kube, show: Show) -> dict[str, Readiness]:
-    """Wait until every part is ready, absent, or (S3) still being built; return what was seen last.
+    """Wait until every part is ready or absent; return what was seen last.
 
     Raises:
         UpError: a part fails or is not ready in time, or the supervisor is gone.

@@ -25,7 +25,7 @@ from tiphys.runs.nodes import nodes_of, parse_time, waits_for
 MEASURE = "drill-measure"
 """The step of a drill that hits the cluster; it is never started a second time."""
 _BLANKS_AT_END = re.compile(r" +((?:\x1b\[[0-9;]*m)*)$")
-COLOURS = {"ready": "green", "starting": "yellow", "building": "yellow", "restarting": "red", "failed": "red"}
+COLOURS = {"ready": "green", "starting": "yellow", "restarting": "red", "failed": "red"}
 
 
 async def gather(settings: Settings) -> dict[str, Any]:

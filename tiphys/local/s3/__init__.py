@@ -1,5 +1,5 @@
-"""The S3 server of the local platform: versitygw over a folder, else moto's server.
+"""The S3 server of the local platform, over one folder: versitygw where the machine has it, else moto.
 
-versitygw is taken from PATH, from the cache, or built once from its Go module in the background. Where it can
-be neither found nor built, moto's server stands in, which forgets everything when it stops.
+moto is a dependency of the package, so S3 answers within seconds. versitygw is faster and checks signatures; a
+platform that stays up builds it when the machine is idle, and uses it from its next start on.
 """

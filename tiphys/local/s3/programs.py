@@ -26,7 +26,7 @@ class Program:
     Attributes:
         kind: ``versitygw`` or ``moto``.
         version: its version.
-        origin: ``path``, ``cache``, ``built`` or ``python``.
+        origin: ``path``, ``cache`` or ``python``.
         path: the program; the Python interpreter for moto.
     """
 
@@ -68,11 +68,11 @@ def find_moto() -> Program | None:
 def command(program: Program, settings: Settings) -> list[str]:
     """Return the command line that starts `program` for the platform; keys are never among them."""
     address = f"{settings.s3_host}:{settings.s3_port}"
-    if program.kind == "moto":
-        host, _, port = address.partition(":")
-        return [str(program.path), "-m", "moto.server", "-H", host, "-p", port]
     folder = settings.home / "s3"
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    if program.kind == "moto":
+        module = "tiphys.local.s3.moto_folder"
+        return [str(program.path), "-m", module, settings.s3_host, str(settings.s3_port), str(folder)]
     arguments = [str(program.path), "--port", address, "--region", REGION, "--quiet", "--keep-alive", "posix"]
     if not keeps_attributes(folder):
         sidecar = settings.home / "s3.metadata"
@@ -85,8 +85,11 @@ def environment(program: Program, credentials: Credentials, home: Path) -> Mappi
     """Return the server's whole environment: nothing of the caller's may change how it behaves."""
     variables = {name: os.environ[name] for name in ("PATH", "HOME", "LANG") if name in os.environ}
     variables[PLATFORM_VARIABLE] = str(home)
+    variables["ROOT_ACCESS_KEY"] = credentials.access_key
     if program.kind == "versitygw":
-        variables |= {"ROOT_ACCESS_KEY": credentials.access_key, "ROOT_SECRET_KEY": credentials.secret_key}
+        variables["ROOT_SECRET_KEY"] = credentials.secret_key
+    else:
+        variables["MOTO_DISABLE_GLOBAL_CORS"] = "true"  # no web page has business here
     return variables
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import os
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,7 +21,9 @@ from tiphys.local.s3.state import State
 
 STOP_SECONDS = 5.0
 START_SECONDS = 30.0
-LOST_ON_STOP = "moto's server keeps objects in memory: they are lost when the platform stops"
+MOTO_NOTE = "slower than versitygw and checks no signatures; objects are kept"
+BUILD_DELAY_SECONDS = 300.0
+"""Longer than a demo takes on a machine that is idle enough for a build."""
 
 log = logging.getLogger(__name__)
 
@@ -30,9 +33,11 @@ async def run(home: Path) -> int:
     settings = Settings.load(home)
     credentials = await asyncio.to_thread(load_or_make, settings)
     State("starting").save(home)
-    publishing = asyncio.create_task(_publish(settings, credentials))
+    background = [asyncio.create_task(_publish(settings, credentials))]
     try:
         program, message = await choose(home)
+        if program.kind == "moto":
+            background.append(asyncio.create_task(build_when_idle()))
         return await _serve(program, message, settings, credentials)
     except build.BuildFailed as error:
         log.error("s3-server-unavailable", extra={"reason": str(error)})
@@ -42,32 +47,34 @@ async def run(home: Path) -> int:
         State("stopped").save(home)
         raise
     finally:
-        publishing.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            await publishing
+        for task in background:
+            task.cancel()
+            with contextlib.suppress(asyncio.CancelledError):
+                await task
 
 
 async def choose(home: Path) -> tuple[Program, str]:
-    """Return the server to start and what a person should know about that choice.
+    """Return the server to start for the platform in `home`, and what a person should know about it.
 
     Raises:
-        build.BuildFailed: there is none, and none could be built.
+        build.BuildFailed: there is none.
     """
     if program := programs.find_versitygw():
         return program, ""
-    message = "versitygw is being built from its Go module, once (about two minutes)"
-    State("building", "versitygw", build.VERSION, message=message).save(home)
+    if program := programs.find_moto():
+        return program, MOTO_NOTE
+    raise build.BuildFailed(f"no S3 server for {home}: install Tiphys with its dependencies, or put versitygw on PATH")
+
+
+async def build_when_idle(delay: float = BUILD_DELAY_SECONDS) -> None:
+    """Build versitygw for the next start, once a processor is free; the load is read every `delay` seconds."""
+    await asyncio.sleep(delay)
+    while os.getloadavg()[0] >= (os.cpu_count() or 1):
+        await asyncio.sleep(delay)
     try:
-        path = await build.build()
-        return Program("versitygw", build.VERSION, "built", path), ""
-    except build.BuildFailed as error:
-        if moto := programs.find_moto():
-            log.warning("moto-chosen", extra={"reason": str(error)})
-            return moto, f"{LOST_ON_STOP} ({error})"
-        raise build.BuildFailed(
-            f"{error}; and moto's server is not installed. Put versitygw or Go on PATH, or install this "
-            "package's extra local-s3, then run `tiphys up` again"
-        ) from error
+        log.info("build-finished", extra={"program": str(await build.build())})
+    except (build.BuildFailed, OSError) as error:
+        log.warning("build-failed", extra={"reason": str(error)})
 
 
 async def _serve(program: Program, message: str, settings: Settings, credentials: Credentials) -> int:

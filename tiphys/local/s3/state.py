@@ -12,7 +12,7 @@ from typing import Literal
 from tiphys.local.process.files import write_whole
 from tiphys.local.process.processes import read
 
-Phase = Literal["building", "starting", "ready", "failed", "stopped"]
+Phase = Literal["starting", "ready", "failed", "stopped"]
 
 
 @dataclass(frozen=True)
@@ -20,11 +20,10 @@ class State:
     """The S3 server's state.
 
     Attributes:
-        phase: ``building`` (versitygw is compiled), ``starting``, ``ready`` (a signed request was answered),
-            ``failed``, ``stopped``.
+        phase: ``starting``, ``ready`` (a signed request was answered), ``failed``, ``stopped``.
         kind: ``versitygw`` or ``moto``; empty while that is open.
         version: version of the server.
-        origin: where it came from: ``path``, ``cache``, ``built`` or ``python``.
+        origin: where it came from: ``path``, ``cache`` or ``python``.
         message: what a person should know, such as why it is moto.
         pid: the server's process, 0 if there is none.
     """
@@ -35,6 +34,11 @@ class State:
     origin: str = ""
     message: str = ""
     pid: int = 0
+
+    @property
+    def note(self) -> str:
+        """Which server it is and what that means, in one line."""
+        return f"{self.kind}, {self.message or 'checks signatures; objects are kept'}"
 
     def save(self, home: Path) -> None:
         """Write the state into the platform's folder."""
@@ -63,7 +67,7 @@ def _file(home: Path) -> Path:
 
 
 async def wait_until_ready(home: Path, seconds: float) -> State:
-    """Wait until the S3 server answers; while it is being built that can take minutes.
+    """Wait until the S3 server answers.
 
     Returns:
         The last state seen: ask its ``phase`` whether it is ready.

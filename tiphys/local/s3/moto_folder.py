@@ -1,0 +1,136 @@
+"""moto's S3 server over a folder: ``python -m tiphys.local.s3.moto_folder HOST PORT FOLDER``.
+
+moto keeps objects in memory. Here each one is a file ``FOLDER/BUCKET/KEY`` before its upload is answered. That is
+the layout of versitygw's posix backend, so either server reads what the other one stored.
+"""
+
+from __future__ import annotations
+
+import logging
+import mimetypes
+import os
+import sys
+import tempfile
+import threading
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import flask
+from moto.core.models import DEFAULT_ACCOUNT_ID
+from moto.moto_server.werkzeug_app import create_backend_app
+from moto.s3.exceptions import S3ClientError
+from moto.s3.models import FakeBucket, FakeKey, S3Backend, s3_backends
+from werkzeug.serving import make_server
+
+from tiphys.local.s3.credentials import REGION
+
+UPLOADS = ".sgwtmp"
+"""Where versitygw 1.8 keeps a bucket's unfinished uploads; it lists nothing below it."""
+ETAG = "user.etag"
+"""The extended attribute in which versitygw 1.8 keeps an object's ETag."""
+DENIED = "<Error><Code>InvalidAccessKeyId</Code><Message>This is not the platform's access key.</Message></Error>"
+
+
+class FileObject(FakeKey):
+    """An object whose content stays in its file."""
+
+    __module__ = FakeKey.__module__  # moto reads a model's service from it
+
+    def __init__(self, bucket: str, name: str, file: Path) -> None:
+        status = file.stat()
+        try:
+            etag = os.getxattr(file, ETAG).decode().strip('"')
+        except OSError:
+            etag = f"{status.st_mtime_ns:032x}-1"  # the form of an ETag that is no MD5
+        super().__init__(name, b"", DEFAULT_ACCOUNT_ID, REGION, etag=etag, version_id="null", bucket_name=bucket)
+        self._file = file
+        self.contentsize = status.st_size
+        self.last_modified = datetime.fromtimestamp(status.st_mtime, UTC).replace(tzinfo=None)
+        self.set_metadata({"Content-Type": mimetypes.guess_type(name)[0] or "binary/octet-stream"})
+
+    @property
+    def value(self) -> bytes:
+        """The object's content."""
+        return self._file.read_bytes()
+
+    @value.setter
+    def value(self, _content: bytes) -> None:
+        """Ignore the empty content that the base class begins with."""
+
+
+class FolderBackend(S3Backend):
+    """moto's buckets as the folders below `folder`."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__("aws", DEFAULT_ACCOUNT_ID)
+        self._folder = folder
+        for root in filter(Path.is_dir, folder.iterdir()):
+            bucket = self.create_bucket(root.name, REGION)
+            for file in filter(Path.is_file, root.rglob("*")):
+                name = str(file.relative_to(root))
+                if not name.startswith(f"{UPLOADS}/"):
+                    bucket.keys.setlist(name, [FileObject(root.name, name, file)])
+
+    def create_bucket(self, bucket_name: str, *arguments: Any, **options: Any) -> FakeBucket:
+        """Create a bucket and its folder."""
+        uploads = self._file(bucket_name, UPLOADS)
+        bucket = super().create_bucket(bucket_name, *arguments, **options)
+        uploads.mkdir(parents=True, exist_ok=True)
+        return bucket
+
+    def put_object(self, bucket_name: str, key_name: str, value: bytes, *arguments: Any, **options: Any) -> FakeKey:
+        """Store an object; its file appears whole or not at all."""
+        bucket, file = self.get_bucket(bucket_name), self._file(bucket_name, key_name)
+        file.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=self._file(bucket_name, UPLOADS)) as upload:
+            Path(upload, "content").write_bytes(value)
+            Path(upload, "content").replace(file)
+        in_memory = super().put_object(bucket_name, key_name, value, *arguments, **options)
+        with suppress(OSError):  # a file system without extended attributes
+            os.setxattr(file, ETAG, in_memory.etag.encode())
+        stored = FileObject(bucket_name, key_name, file)
+        stored.checksum_value, stored.multipart = in_memory.checksum_value, in_memory.multipart
+        bucket.keys.setlist(key_name, [stored])
+        in_memory.dispose()
+        return stored
+
+    def delete_object(
+        self, bucket_name: str, key_name: str, *arguments: Any, **options: Any
+    ) -> tuple[bool, dict[str, Any]]:
+        """Delete an object, and the folders that it leaves empty."""
+        if key_name in self.get_bucket(bucket_name).keys:
+            file = self._file(bucket_name, key_name)
+            file.unlink(missing_ok=True)
+            with suppress(OSError):
+                os.removedirs(file.parent)  # ends at the bucket, which holds UPLOADS
+        return super().delete_object(bucket_name, key_name, *arguments, **options)
+
+    def _file(self, bucket: str, key: str) -> Path:
+        parts = f"{bucket}/{key}".split("/")
+        if {"", ".", ".."} & set(parts):
+            raise S3ClientError("InvalidArgument", "A key must be a plain file path here.")
+        return self._folder.joinpath(*parts)
+
+
+def serve(host: str, port: int, folder: Path, access_key: str) -> None:
+    """Answer requests that name `access_key`, for ever. moto does not check their signatures."""
+    s3_backends[DEFAULT_ACCOUNT_ID]["aws"] = FolderBackend(folder)
+    app = create_backend_app("s3")
+    lock = threading.Lock()
+
+    @app.before_request
+    def answer() -> flask.typing.ResponseReturnValue:
+        flask.request.get_data()  # before the lock, so that a slow client holds up no other
+        if access_key not in flask.request.headers.get("Authorization", "") + flask.request.full_path:
+            return DENIED, 403
+        with lock:  # moto's conditional writes and listings are not safe between threads
+            return app.dispatch_request()
+
+    logging.getLogger("werkzeug").setLevel(logging.WARNING)
+    make_server(host, port, app, threaded=True).serve_forever()
+
+
+if __name__ == "__main__":
+    serve(sys.argv[1], int(sys.argv[2]), Path(sys.argv[3]), os.environ["ROOT_ACCESS_KEY"])
