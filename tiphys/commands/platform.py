@@ -49,6 +49,7 @@ def up(
     If it is running, apply the current manifests. Options are saved for the next `tiphys up`.
     """
     from tiphys.local.platform import startup
+    from tiphys.local.platform.free_addresses import with_free_ports
     from tiphys.local.platform.live import LiveList
     from tiphys.local.platform.parts import PARTS
     from tiphys.local.platform.record import is_up
@@ -70,6 +71,7 @@ def up(
                 pace=pace,
             )
             if not was_up:
+                settings = with_free_ports(settings)
                 startup.check(settings)
                 startup.start_supervisor(settings)
             with LiveList(["mysql", *(part.name for part in PARTS), "manifests"]) as live:
@@ -91,10 +93,13 @@ def _make_home(home: Path) -> None:
 
 
 def _print_next_steps(settings: Settings, was_up: bool, applied: str) -> None:
+    from tiphys.local.platform.free_addresses import mysql_port_conflict
     from tiphys.local.s3.state import State
 
     click.echo(f"\nThe platform in {settings.home} {'was up already' if was_up else 'is up'}; {applied}.")
     click.echo(f"S3: {State.load(settings.home).note}.")
+    if conflict := mysql_port_conflict(settings):
+        click.echo(f"Warning: {conflict}.")
     if warning := memory_warning(Path("/proc/meminfo").read_text()):
         click.echo(warning)
     if os.environ.get("KUBECONFIG") not in (None, "", str(settings.kubeconfig)):

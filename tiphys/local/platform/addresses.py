@@ -86,6 +86,12 @@ def listener(host: str, port: int) -> int | None:
     return None
 
 
+def is_ours(settings: Settings, host: str, port: int) -> bool:
+    """Tell whether a process of this platform listens at that address."""
+    pid = listener(host, port)
+    return pid is not None and platform_of(pid) == settings.home
+
+
 def wanted_addresses(settings: Settings) -> dict[str, tuple[str, int]]:
     """Return the fixed addresses of a platform by what they are for."""
     return {
@@ -107,18 +113,18 @@ def address_conflicts(settings: Settings) -> list[str]:
                 continue
             except OSError as error:
                 reason = error.strerror
-        pid = listener(host, port)
-        if pid is not None and platform_of(pid) == settings.home:
+        if is_ours(settings, host, port):
             continue  # a part of our own that outlived its supervisor: the next supervisor ends it first
+        holder = describe_holder(listener(host, port))
         option = "--webhook-port" if host == "127.0.0.1" else "--network"
         problems.append(
-            f"{host}:{port}, for {purpose}, cannot be had ({reason}{_holder(pid)}); choose another by "
+            f"{host}:{port}, for {purpose}, cannot be had ({reason}{holder}); choose another by "
             f"`tiphys up {option} N`, which is remembered"
         )
     return problems
 
 
-def _holder(pid: int | None) -> str:
+def describe_holder(pid: int | None) -> str:
     """Describe who holds an address, and how to end it if it is a platform."""
     if pid is None or not (process := read(pid)):
         return ""

@@ -50,6 +50,9 @@ class Settings:
         pre_stop_seconds: how long a MySQL pod waits between its deletion and its shutdown. Oracle's operator
             waits 60 s; the local default is shorter so that a drill takes a minute and not three.
         pace: name of the other waits of the stand-in operator (`PACES`).
+        api_port: TCP port of the API server.
+        api_tls_port: TCP port of the same API over TLS.
+        s3_port: TCP port of the S3 server.
     """
 
     home: Path
@@ -58,6 +61,9 @@ class Settings:
     webhook_port: int = 12000
     pre_stop_seconds: int = 5
     pace: str = "quick"
+    api_port: int = 6443
+    api_tls_port: int = 6444
+    s3_port: int = 7070
 
     @classmethod
     def load(cls, home: Path | None = None) -> Settings:
@@ -85,14 +91,10 @@ class Settings:
         """Address of the API server."""
         return f"127.{self.network}.0.1"
 
-    api_port = 6443
-
     @property
     def api_url(self) -> str:
         """Base URL of the API server."""
         return f"http://{self.api_host}:{self.api_port}"
-
-    api_tls_port = 6444
 
     @property
     def api_tls_url(self) -> str:
@@ -103,8 +105,6 @@ class Settings:
     def s3_host(self) -> str:
         """Address of the S3 server."""
         return f"127.{self.network}.0.2"
-
-    s3_port = 7070
 
     @property
     def s3_url(self) -> str:
