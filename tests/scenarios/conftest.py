@@ -29,6 +29,8 @@ LAST = ("backup", "restore", "game_day")
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Begin with the scenarios that want a platform as new."""
     items.sort(key=lambda item: item.path.parent.name == "scenarios" and any(word in item.path.stem for word in LAST))
+    # This one has a platform of its own: it runs before the shared one takes up memory.
+    items.sort(key=lambda item: item.path.stem != "test_installed_demo")
 
 
 @pytest.fixture(scope="session")

@@ -1,12 +1,13 @@
-"""The demo: on this machine only, and what was up before stays up. Its commands are not run here."""
+"""The demo: what it prints, how it fails, and what it leaves running. No platform is started here."""
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import subprocess
 from pathlib import Path
-from typing import Any
+from unittest.mock import Mock, create_autospec
 
 import pytest
 from click.testing import CliRunner
@@ -15,27 +16,42 @@ from steps.kube.loopback import is_loopback
 from tiphys.commands import demo
 from tiphys.local.platform.record import hold
 
+LOST_WRITE = json.loads((Path(__file__).parents[1] / "data/drill-0.1.0/report.json").read_text())
+
 
 @pytest.fixture
-def commands(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[str]:
-    """The commands that the demo runs; each is checked to be told of no other cluster."""
+def runs(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    runs = create_autospec(demo.Runs, instance=True)
+    runs.submit.return_value = {"members-online": "3", "primary": "demo-0"}
+    runs.drill.return_value = ({**LOST_WRITE, "verdict": "PASS"}, Path("report.html"))
+    monkeypatch.setattr(demo, "Runs", lambda _: runs)
+    return runs
+
+
+@pytest.fixture
+def commands(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, runs: Mock) -> list[str]:
+    """The commands that the demo runs; none may be told of another cluster."""
     seen: list[str] = []
 
-    def run(command: list[str], *, check: bool, env: dict[str, str]) -> subprocess.CompletedProcess[str]:
+    def run(command: list[str], *, env: dict[str, str], **_: bool) -> subprocess.CompletedProcess[str]:
         assert "KUBECONFIG" not in env and env["TIPHYS_HOME"] == str(tmp_path)
-        seen.append(command[3])
+        seen.append(command[4])
         return subprocess.CompletedProcess(command, 0)
 
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("TIPHYS_HOME", str(tmp_path))
     monkeypatch.setenv("KUBECONFIG", "/production")
-    module: Any = demo
-    monkeypatch.setattr(module.subprocess, "run", run)
+    monkeypatch.setattr(subprocess, "run", run)
+    monkeypatch.setattr(demo, "find", lambda: None)
+    monkeypatch.setattr(demo, "mysql_port_conflict", lambda _: "")
+    monkeypatch.setattr(demo, "free_webhook_port", lambda _: 12000)
     return seen
 
 
 def test_the_demo_stops_what_it_started(commands: list[str]) -> None:
-    assert CliRunner().invoke(demo.demo).exit_code == 0
-    assert commands == ["up", "submit", "submit", "trigger", "report", "down"]
+    result = CliRunner().invoke(demo.demo)
+    assert result.exit_code == 0 and commands == ["up", "down"]
+    assert "unset KUBECONFIG" in result.output, "or the drill that it suggests would hit that cluster"
 
 
 def test_the_demo_leaves_a_platform_up_that_was_up(commands: list[str], tmp_path: Path) -> None:
@@ -45,21 +61,38 @@ def test_the_demo_leaves_a_platform_up_that_was_up(commands: list[str], tmp_path
         assert CliRunner().invoke(demo.demo).exit_code == 0
     finally:
         os.close(handle)
-    assert commands[0] == "up" and "down" not in commands
+    assert commands == ["up"]
 
 
-def test_a_demo_that_is_told_to_end_stops_what_it_started(commands: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    run = demo.tiphys
-
-    def told(*words: str, check: bool = True) -> int:
-        if words[0] == "trigger":
-            os.kill(os.getpid(), signal.SIGTERM)
-        return run(*words, check=check)
-
+def test_a_demo_that_is_told_to_end_stops_what_it_started(commands: list[str], runs: Mock) -> None:
     before = signal.getsignal(signal.SIGTERM)
-    monkeypatch.setattr(demo, "tiphys", told)
+    runs.drill.side_effect = lambda *_: signal.raise_signal(signal.SIGTERM)
     assert CliRunner().invoke(demo.demo).exit_code == 143
-    assert commands == ["up", "submit", "submit", "down"] and signal.getsignal(signal.SIGTERM) is before
+    assert commands == ["up", "down"] and signal.getsignal(signal.SIGTERM) is before
+
+
+def test_a_failed_drill_shows_its_numbers_and_ends_with_the_cause(commands: list[str], runs: Mock) -> None:
+    runs.drill.return_value = (LOST_WRITE, Path("report.html"))
+    result = CliRunner().invoke(demo.demo)
+    assert result.exit_code == 1 and commands == ["up", "down"]
+    assert "11.1 s (limit: 30 s)" in result.output and "1 of 280 acknowledged" in result.output
+    assert result.output.endswith("did not pass: 1 acknowledged write lost, 0 allowed; missing on demo-2.\n")
+
+
+@pytest.mark.parametrize("stderr", ["0.2 s  s3 ready\nError: disk\nfull\n", "Traceback\n  line 1\ndisk full\n"])
+def test_a_failed_start_ends_with_the_cause(commands: list[str], monkeypatch: pytest.MonkeyPatch, stderr: str) -> None:
+    monkeypatch.setattr(subprocess, "run", lambda command, **_: subprocess.CompletedProcess(command, 1, "", stderr))
+    assert CliRunner().invoke(demo.demo).output.endswith("\nError: `tiphys up` failed: disk full\n")
+
+
+def test_nothing_starts_without_a_place_for_the_report(commands: list[str]) -> None:
+    Path("out").touch()
+    assert "cannot write the report" in CliRunner().invoke(demo.demo).output and not commands
+
+
+def test_nothing_starts_if_mysql_cannot_listen(commands: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(demo, "mysql_port_conflict", lambda _: "3306 is in use")
+    assert CliRunner().invoke(demo.demo).output == "Error: 3306 is in use\n" and not commands
 
 
 @pytest.mark.parametrize(

@@ -1,48 +1,64 @@
-"""`tiphys demo`: one measured failover, with the same commands that a person would type."""
+"""`tiphys demo`: start the local platform, deploy a cluster, and measure one failover."""
 
 from __future__ import annotations
 
 import os
-import shlex
 import signal
 import subprocess
 import sys
 import time
-from uuid import uuid4
+from pathlib import Path
 
 import click
 
-from tiphys.local.platform.record import is_up
-from tiphys.local.process.settings import default_home
+from steps.load_sample_data.data import MIN_ROWS
+from tiphys.commands.platform import memory_warning
+from tiphys.demo.output import print_next_steps, print_result, say, stage
+from tiphys.demo.runs import Runs
+from tiphys.local.mysql.packages import MySQLUnavailable, find
+from tiphys.local.platform.free_addresses import free_network, free_webhook_port, mysql_port_conflict
+from tiphys.local.platform.record import Record, is_up
+from tiphys.local.process.settings import Settings
+from tiphys.local.s3.state import State
 
 CLUSTER = "demo"
+FAULTS = {
+    "crash": (
+        "Killed the primary (kill -9). Writes fail until the group expels it and elects a new one. That wait is "
+        "MySQL's own: about 20 s by default. Then the old primary rejoins."
+    ),
+    "switchover": "Asked the group to switch to another primary. Writes pause until the Routers follow.",
+    "delete-pod": "Deleted the primary's pod. The group elects a new primary, and a new pod joins.",
+}
+"""What the demo says when the fault is injected."""
 
 
 def tiphys(*arguments: str, check: bool = True) -> int:
-    """Show and run one `tiphys` command; its output goes straight to the terminal.
-
-    Returns:
-        The exit code, 0 where `check` is true.
+    """Run one `tiphys` command quietly, and return its exit code.
 
     Raises:
-        click.ClickException: `check` is true and the command failed.
+        click.ClickException: `check` is true and the command failed; the message is the command's own.
     """
-    click.secho(f"\n$ tiphys {shlex.join(arguments)}", bold=True)
     # Never to another cluster: the demo is this machine's, whatever KUBECONFIG names.
     environment = {key: value for key, value in os.environ.items() if key != "KUBECONFIG"}
-    command = [sys.executable, "-m", "tiphys.cli", *arguments]
-    code = subprocess.run(command, check=False, env=environment).returncode
-    if check and code:
-        raise click.ClickException(f"tiphys {arguments[0]} ended with {code}; its output above says why")
-    return code
+    # -P: a folder named tiphys or steps in the current one must not replace the installed package.
+    command = [sys.executable, "-P", "-m", "tiphys.cli", *arguments]
+    done = subprocess.run(command, check=False, env=environment, capture_output=True, text=True)
+    if check and done.returncode:
+        _, found, error = f"\n{done.stderr}".partition("\nError: ")
+        cause = " ".join(error.split()) if found else done.stderr.strip().rpartition("\n")[2]
+        raise click.ClickException(f"`tiphys {arguments[0]}` failed: {cause or f'exit code {done.returncode}'}")
+    return done.returncode
 
 
 @click.command("demo")
 @click.option("--keep", is_flag=True, help="Leave the platform running afterwards.")
-@click.option("--rows", type=click.IntRange(1), default=100_000, show_default=True, help="Number of sample rows.")
+@click.option(
+    "--rows", type=click.IntRange(MIN_ROWS), default=100_000, show_default=True, help="Number of sample rows."
+)
 @click.option(
     "--fault",
-    type=click.Choice(["crash", "switchover", "delete-pod"]),
+    type=click.Choice(list(FAULTS)),
     default="crash",
     show_default=True,
     help="What to do to the primary.",
@@ -56,26 +72,81 @@ def demo(keep: bool, rows: int, fault: str) -> None:
     Afterwards the platform is stopped, unless it was running before.
     """
     started = time.monotonic()
-    was_up = is_up(default_home())
-    key = uuid4().hex[:8]
-    verdict = 1
+    try:
+        settings = Settings.load()
+        was_up = is_up(settings.home) and not Record.load(settings.home).ending
+    except OSError as error:
+        raise click.ClickException(
+            f"cannot read {error.filename} ({error.strerror}); set TIPHYS_HOME to a folder that you can write to"
+        ) from error
+    _check_machine(settings)
     # SIGTERM is handled like Ctrl-C: what the demo started is stopped.
     before = signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     try:
-        tiphys("up")
-        tiphys("submit", "deploy-cluster", "-p", f"cluster={CLUSTER}", "-p", "servers=3", "-p", "routers=2", "--wait")
-        tiphys("submit", "load-sample-data", "-p", f"cluster={CLUSTER}", "-p", f"rows={rows}", "--wait")
-        verdict = tiphys(
-            *("trigger", "failover-drill", "-p", f"cluster={CLUSTER}", "-p", f"fault={fault}"),
-            *("--key", key, "--wait"),
-            check=False,
-        )
-        tiphys("report", f"failover-drill-{key}")
+        _start_platform(settings, was_up)
+        _deploy_and_drill(Runs(Settings.load()), rows, fault)
+        print_next_steps(CLUSTER, keep or was_up)
     finally:
-        if keep or was_up:
-            click.echo("\nThe platform is still up. See `tiphys status`; stop it with `tiphys down`.")
-        else:
-            tiphys("down", check=False)
         signal.signal(signal.SIGTERM, before)
-    click.echo(f"\nThe demo took {time.monotonic() - started:.0f} s.")
-    sys.exit(verdict)
+        if not (keep or was_up):
+            _stop_platform()
+        elif is_up(settings.home):
+            click.echo("\nThe platform is still up. See `tiphys status`; stop it with `tiphys down`.")
+    click.echo(f"The demo took {time.monotonic() - started:.0f} s.")
+
+
+def _check_machine(settings: Settings) -> None:
+    """Fail now for what would otherwise fail after minutes."""
+    if sys.platform != "linux":
+        raise click.ClickException(f"the demo needs Linux, and this is {sys.platform}; run it in a Linux VM")
+    if conflict := mysql_port_conflict(settings):
+        raise click.ClickException(conflict)
+    folder = Path("out").absolute() if Path("out").exists() else Path.cwd()
+    if not (folder.is_dir() and os.access(folder, os.W_OK)):
+        raise click.ClickException(f"cannot write the report into {folder}; run the demo in another folder")
+
+
+def _start_platform(settings: Settings, was_up: bool) -> None:
+    with stage("1. Starting the local platform: stand-ins for Kubernetes, Argo and the operator"):
+        try:
+            find()
+        except MySQLUnavailable:
+            say("Downloading MySQL (only the first time).")
+        options = []
+        if not was_up:
+            port = free_webhook_port(settings)
+            options = [f"--network={free_network(settings)}", f"--webhook-port={port}"]
+            if port != settings.webhook_port:
+                say(f"Port {settings.webhook_port} is in use, so the webhooks are on port {port}.")
+            if warning := memory_warning(Path("/proc/meminfo").read_text()):
+                say(warning)
+        tiphys("up", *options)
+        say(f"S3: {State.load(settings.home).note}.")
+
+
+def _deploy_and_drill(runs: Runs, rows: int, fault: str) -> None:
+    with stage("2. Deploying a cluster: 3 real MySQL servers and 2 Routers"):
+        outputs = runs.submit("deploy-cluster", {"cluster": CLUSTER, "servers": "3", "routers": "2"})
+        say(f"{outputs['members-online']} servers are online; the primary is {outputs['primary']}.")
+    with stage(f"3. Loading {rows:,} sample rows"):
+        runs.submit("load-sample-data", {"cluster": CLUSTER, "rows": str(rows)})
+    comments = {
+        "lock-acquired": "Clients write and read through the Routers.",
+        "fault-injected": FAULTS[fault],
+    }
+
+    def comment(event: str) -> None:
+        if event in comments:
+            say(comments[event])
+
+    with stage("4. Running a failover drill, started by a webhook"):
+        report, page = runs.drill({"cluster": CLUSTER, "fault": fault}, comment)
+    print_result(report, page)
+    if report["verdict"] != "PASS":
+        raise click.ClickException(f"the drill did not pass: {next(iter(report['reasons']), report['sentence'])}")
+
+
+def _stop_platform() -> None:
+    with stage("\nStopping the platform. Its data stays until `tiphys down --purge`."):
+        if tiphys("down", check=False):
+            say("Some processes are still running; run `tiphys down` again.")

@@ -1,0 +1,1 @@
+"""The parts of `tiphys demo`: its runs, and what it prints."""

@@ -1,0 +1,80 @@
+"""What the demo prints: one heading for each stage, and the result."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import sys
+import textwrap
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import click
+from rich.console import Console
+from rich.progress import Progress, SpinnerColumn, TimeElapsedColumn
+
+WIDTH = 80
+INDENT = "   "
+COLORS = {"PASS": "green", "FAIL": "red"}
+
+
+def say(text: str, indent: str = INDENT) -> None:
+    """Print a wrapped paragraph."""
+    wrapper = textwrap.TextWrapper(WIDTH, indent, indent, break_long_words=False, break_on_hyphens=False)
+    print(wrapper.fill(text), flush=True)  # not click.echo, which would write past the spinner's redirection
+
+
+@contextmanager
+def stage(title: str) -> Iterator[None]:
+    """Print a heading; on a terminal, show a spinner and a clock until the stage ends."""
+    click.secho(title, bold=True)
+    console = Console()
+    if not console.is_interactive:
+        yield
+        return
+    with Progress("  ", SpinnerColumn(), TimeElapsedColumn(), console=console, transient=True) as progress:
+        progress.add_task("", total=None)
+        yield
+
+
+def print_result(report: Mapping[str, Any], page: Path) -> None:
+    """Print the verdict and the numbers of a drill's JSON report, and where its HTML page is."""
+    numbers, verdict = report["numbers"], report["verdict"]
+    click.secho(f"\nVerdict: {verdict}", bold=True, fg=COLORS.get(verdict, "yellow"))
+    limit = report["parameters"]["max_write_downtime_seconds"]
+    for title, value, form in (
+        ("Write downtime", numbers.get("write_downtime_seconds"), f"{{:.1f}} s (limit: {limit:g} s)"),
+        ("Read downtime", numbers.get("read_downtime_seconds"), "{:.1f} s"),
+        ("Lost writes", numbers.get("lost_writes"), f"{{}} of {numbers.get('acknowledged_writes')} acknowledged"),
+        ("New primary", report.get("new_primary") or None, "{}"),
+        ("Report", page, "{}"),
+    ):
+        if value is not None:
+            click.echo(f"{INDENT}{title:<16}{form.format(value)}")
+    best = max(report["advice"], key=lambda advice: advice["gain_seconds"] or 0, default=None)
+    if best and (gain := best["gain_seconds"] or 0) >= 1:
+        say(f"Advice: {best['title']}. That saves about {gain:.0f} s; the report has the command and the drawback.")
+
+
+def print_next_steps(cluster: str, stays_up: bool) -> None:
+    """Print commands to try next, in an order in which they work."""
+    commands = []
+    activate = Path(sys.prefix) / "bin" / "activate"
+    if "MAKELEVEL" in os.environ and activate.exists():  # make has `tiphys` on its PATH, the user's shell does not
+        commands.append(f". {shlex.quote(os.path.relpath(activate))}")
+    if home := os.environ.get("TIPHYS_HOME"):
+        commands.append(f"export TIPHYS_HOME={shlex.quote(home)}")
+    if os.environ.get("KUBECONFIG"):
+        commands.append("unset KUBECONFIG")
+    if not stays_up:
+        commands.append(f"tiphys up && tiphys submit deploy-cluster -p cluster={cluster} --wait")
+    commands += [
+        f"tiphys submit failover-drill -p cluster={cluster} -p fault=switchover --wait",
+        f"tiphys submit backup -p cluster={cluster} --wait",
+        "tiphys templates",
+    ]
+    click.secho("\nTry next:", bold=True)
+    for command in commands:
+        click.echo(f"{INDENT}{command}")

@@ -1,0 +1,121 @@
+"""Starts the demo's runs on the local platform and waits for them quietly."""
+
+from __future__ import annotations
+
+import json
+import secrets
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from urllib3.exceptions import HTTPError
+
+from tiphys.local.platform.access import WEBHOOK_KEY, WEBHOOK_SECRET
+from tiphys.local.process.settings import Settings
+from tiphys.runs.api import Address, Cluster, Object
+from tiphys.runs.arguments import workflow
+from tiphys.runs.errors import NotFound, ToolError, Unreachable
+from tiphys.runs.following import FAILED, OUTAGE_SECONDS
+from tiphys.runs.nodes import ENDED, outputs_of, phase_of, rows, waits_for
+from tiphys.runs.reports import PAGE, artifacts, fetch
+from tiphys.runs.resuming import stop
+from tiphys.runs.step_messages import StepMessages
+from tiphys.runs.webhook import post
+
+POLL_SECONDS = 0.25
+
+
+class Runs:
+    """Runs of the local platform, whatever cluster KUBECONFIG names."""
+
+    def __init__(self, settings: Settings):
+        self._cluster = Cluster(Address(settings.kubeconfig, settings, None))
+        self._webhooks = f"http://127.0.0.1:{settings.webhook_port}"
+
+    def submit(self, template: str, values: dict[str, str]) -> dict[str, str]:
+        """Run a template and return its outputs.
+
+        Raises:
+            ToolError: the run failed; the message is the cause.
+        """
+        manifest = workflow(template, values, name=None, labels={"tiphys.dev/trigger": "submit"})
+        run = self._wait(self._cluster.create_workflow(manifest)["metadata"]["name"])
+        if phase_of(run) != "Succeeded":
+            raise self._failure(run)
+        return outputs_of(run)
+
+    def drill(self, values: dict[str, str], on_event: Callable[[str], None]) -> tuple[dict[str, Any], Path]:
+        """Run a failover drill through its webhook; return its report and the path of its HTML page.
+
+        Args:
+            values: the drill's parameters.
+            on_event: called once with the name of each event that the drill logs.
+
+        Raises:
+            ToolError: the run has no report, or failed although its verdict is PASS.
+        """
+        seen: set[str] = set()
+
+        def watch(run: Object) -> None:
+            for event in self._events(run):
+                if event not in seen:
+                    seen.add(event)
+                    on_event(event)
+
+        token = self._cluster.secret(WEBHOOK_SECRET)[WEBHOOK_KEY]
+        name = post(self._webhooks, "failover-drill", values, token=token, key=secrets.token_hex(4)).workflow
+        run = self._wait(name, watch)
+        if not {PAGE, "report.json"} <= {artifact.file for artifact in artifacts(run)}:
+            raise self._failure(run)
+        folder = Path("out") / name
+        fetch(self._cluster, run, folder)
+        report = json.loads((folder / "report.json").read_text())
+        if report["verdict"] == "PASS" and phase_of(run) != "Succeeded":
+            raise self._failure(run)
+        return report, folder / PAGE
+
+    def _wait(self, name: str, watch: Callable[[Object], None] | None = None) -> Object:
+        """Return a run when it has ended. If interrupted, stop it: it would hold its lock against the next demo."""
+        try:
+            return self._poll(name, watch)
+        except (KeyboardInterrupt, SystemExit):
+            with suppress(ToolError):
+                stop(self._cluster, name, "Stop")
+                self._poll(name, None)
+            raise
+
+    def _poll(self, name: str, watch: Callable[[Object], None] | None) -> Object:
+        last_answer = time.monotonic()
+        while True:
+            try:
+                run, last_answer = self._cluster.workflow(name), time.monotonic()
+            except (NotFound, Unreachable):  # a webhook answers before its run exists
+                if time.monotonic() - last_answer > OUTAGE_SECONDS:
+                    raise
+            else:
+                if phase_of(run) in ENDED:
+                    return run
+                if watch:
+                    if action := waits_for(run):
+                        raise ToolError(f"run {name} {action}")
+                    watch(run)
+            time.sleep(POLL_SECONDS)
+
+    def _events(self, run: Object) -> list[str]:
+        events = []
+        for row in rows(run):
+            if row.pod and row.phase == "Running":
+                with suppress(ToolError, HTTPError, OSError):  # the pod is starting or gone
+                    for line in self._cluster.pod_log(row.pod, tail=20):
+                        with suppress(ValueError, KeyError, TypeError):
+                            events.append(json.loads(line)["event"])
+        return events
+
+    def _failure(self, run: Object) -> ToolError:
+        messages = StepMessages(self._cluster)
+        messages.look(run)
+        causes = [messages.why.get(row.id) or row.message for row in rows(run) if row.pod and row.phase in FAILED]
+        cause = next(filter(None, causes), run["status"].get("message") or "it left no result")
+        return ToolError(f"run {run['metadata']['name']} failed: {' '.join(cause.split())}")
