@@ -17,3 +17,11 @@ dry_run = option(
     default=False,
     help="Only show the plan; change nothing. It fails if the run itself would be refused.",
 )
+
+allow_restart_outage = option(
+    "--allow-outage",
+    type=click.BOOL,
+    default=False,
+    help="Allow restarts in a cluster of one or two servers. With one, the database is down until it is back. With "
+    "two, it is down if either fails meanwhile. A webhook cannot allow this.",
+)

@@ -16,6 +16,8 @@ before the next one restarts.
 
 The run stops if a member does not come back in time, if the quorum would be at risk, or if a disruption budget blocks a
 pod. The other servers keep working. To restart only the rest, run it again with `since`. `dry-run` shows the order.
+
+In a cluster of one or two servers, a restart needs `allow-outage`.
 """
 
 

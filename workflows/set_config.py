@@ -16,6 +16,8 @@ changed.
 Dynamic variables take effect at once, static ones by a rolling restart. If a member refuses a value or does not start
 with it, everything is rolled back. Without `settings`, the run corrects what differs from `spec.mycnf`. `dry-run` shows
 the differences and the plan.
+
+In a cluster of one or two servers, a restart needs `allow-outage`.
 """
 
 

@@ -18,6 +18,8 @@ First it checks that MySQL supports this upgrade (no skipped LTS series; downgra
 settings, plugins and accounts work in the new version, and that there is a recent backup (`backup-max-age`). With
 `make-backup`, it makes one if needed. If a server does not start, the upgrade is rolled back as far as MySQL allows.
 `dry-run` shows the whole plan and the way back.
+
+In a cluster of one or two servers, a restart needs `allow-outage`.
 """
 
 GOES_ON = "{{steps.check-upgrade.outputs.parameters.goes-on}} == true"

@@ -180,7 +180,7 @@ class _RollingRestart:
             primary = snapshot.topology.primary
             assert primary is not None  # the group is whole
             self._first_primary = self._first_primary or primary.pod
-            if set(remaining) == {primary.pod} and not self._group_elects:
+            if set(remaining) == {primary.pod} and snapshot.topology.secondaries and not self._group_elects:
                 self._switch(snapshot.topology, remaining)
                 continue
             number += 1
@@ -210,18 +210,20 @@ class _RollingRestart:
         """Wait until a server may be stopped; a resumed run gives the member that it had stopped time to come back."""
         snapshot = read_cluster(self._kube, self._cluster, self._credentials)
         self._check_may_continue(snapshot)
-        if not reasons_not_to_restart(snapshot):
+        allow_outage = self._options.allow_outage
+        if not reasons_not_to_restart(snapshot, allow_outage=allow_outage):
             return snapshot
         timeout = OPERATOR_SECONDS if snapshot.pending.reasons() else STABLE_TIMEOUT
-        if number == 0 and reasons_not_to_stop(snapshot.topology, snapshot.servers):
+        reasons = reasons_not_to_stop(snapshot.topology, snapshot.servers, allow_outage=allow_outage)
+        if number == 0 and reasons:
             if not self._options.original_identities:
-                raise Refused.because(reasons_not_to_stop(snapshot.topology, snapshot.servers))
+                raise Refused.because(reasons)
             timeout = max(
                 (float(self._options.member_timeout(server_instance(pod))) for pod in snapshot.servers), default=timeout
             )
         try:
             return self._wait(
-                lambda current: "; ".join(reasons_not_to_restart(current)),
+                lambda current: "; ".join(reasons_not_to_restart(current, allow_outage=allow_outage)),
                 "a whole group, and an operator that has finished",
                 timeout,
             )
@@ -311,9 +313,7 @@ class _RollingRestart:
             if since[-1] - since[0] < UNRECOVERABLE_SECONDS:
                 return f"{server.pod}: {why}"
             raise MemberNotRejoined(
-                f"{server.pod} does not come back: {why}. The others serve on ({snapshot.topology.summary()}), "
-                "and none was stopped after it.",
-                server.pod,
+                f"{server.pod} does not come back: {why}. {_describe_others(snapshot.topology)}.", server.pod
             )
 
         return unmet
@@ -330,8 +330,8 @@ class _RollingRestart:
             observations.append(f"its server does not answer ({error})")
         remaining = sorted(pod for pod in self._not_restarted(snapshot) if pod != server.pod)
         return (
-            f"{server.pod} did not come back within {timeout} s. Seen: {'; '.join(observations)}. The others serve on "
-            f"({snapshot.topology.summary()}), and none was stopped after it; not yet restarted: "
+            f"{server.pod} did not come back within {timeout} s. Seen: {'; '.join(observations)}. "
+            f"{_describe_others(snapshot.topology)}; not yet restarted: "
             f"{', '.join(remaining) or 'none'}. Fix it first: kubectl describe pod {server.pod}; "
             f"kubectl logs {server.pod} -c {SERVER_CONTAINER}."
         )
@@ -415,9 +415,16 @@ class _RollingRestart:
         return f"{pod}: ONLINE, {queued[0][0] if queued else '?'} transactions left to apply" if timed_out[0][0] else ""
 
 
-def reasons_not_to_restart(snapshot: ClusterSnapshot) -> list[str]:
+def _describe_others(topology: Topology) -> str:
+    if topology.expected == 1:
+        return "It is the only server, so the database is down"
+    return f"The others serve on ({topology.summary()}), and none was stopped after it"
+
+
+def reasons_not_to_restart(snapshot: ClusterSnapshot, *, allow_outage: bool = False) -> list[str]:
     """Return why no server may be stopped or made the primary now, in words; empty where one may."""
-    return reasons_not_to_stop(snapshot.topology, snapshot.servers) or snapshot.pending.reasons()
+    reasons = reasons_not_to_stop(snapshot.topology, snapshot.servers, allow_outage=allow_outage)
+    return reasons or snapshot.pending.reasons()
 
 
 def identities(servers: Mapping[str, ServerInstance], method: Method) -> dict[str, str]:

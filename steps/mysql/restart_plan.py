@@ -108,12 +108,14 @@ class RestartOptions:
         member_seconds: how long one member may take from its end until it is in step; 0 derives it from its pod.
         original_identities: pod to the identity that its server had when this very run began; such a member is
             restarted until it has another one, whatever the clocks say.
+        allow_outage: also restart in a cluster that has too few servers to keep its quorum.
     """
 
     method: Method = Method.POD
     since: datetime | None = None
     member_seconds: int = 0
     original_identities: Mapping[str, str] = field(default_factory=dict)
+    allow_outage: bool = False
 
     def member_timeout(self, server: ServerInstance) -> int:
         """Return how many seconds a member may take."""
@@ -162,20 +164,33 @@ def preferred_primary(candidates: Sequence[Member], weights: Mapping[str, int], 
     return best.pod if best else ""
 
 
-def reasons_not_to_stop(topology: Topology, pods: Sequence[Object]) -> list[str]:
+def too_few_servers(servers: int) -> list[str]:
+    """Return why a restart in a cluster of this size needs `allow-outage`; empty if it does not."""
+    if servers >= 3:
+        return []
+    risk = (
+        "the cluster has only one server, so the database is down while it restarts"
+        if servers == 1
+        else f"without one of its {servers} servers the group has no quorum (2 needed)"
+    )
+    return [f"{risk}: set allow-outage=true to accept that, or scale the cluster to 3 servers or more"]
+
+
+def outage_notice(pod: str) -> str:
+    """Return what a plan says before the only server restarts."""
+    return f"take the database down until {pod}, its only server, is back"
+
+
+def reasons_not_to_stop(topology: Topology, pods: Sequence[Object], *, allow_outage: bool = False) -> list[str]:
     """Return why no server may be stopped now, in sentences for people; empty where one may.
 
     Args:
         topology: the group.
         pods: of its servers.
+        allow_outage: accept a cluster of one or two servers. It must still be healthy.
     """
-    reasons = []
-    expected, majority = topology.expected, topology.expected // 2 + 1
-    if expected - 1 < majority:
-        reasons.append(
-            f"without one of its {expected} servers the group has no quorum ({majority} needed): "
-            "scale the cluster to 3 servers or more"
-        )
+    expected = topology.expected
+    reasons = [] if allow_outage else too_few_servers(expected)
     if not topology.is_whole:
         unreachable = "; ".join(f"{pod}: {why}" for pod, why in topology.unreachable.items())
         reasons.append(
@@ -212,7 +227,9 @@ class Plan:
         """Return what is done, in order, for people."""
         lines = [f"leave {pod} alone, which was restarted before" for pod in self.done]
         for pod in self.order:
-            if pod == self.primary:
+            if len(self.order) + len(self.done) == 1:
+                lines.append(outage_notice(pod))
+            elif pod == self.primary:
                 lines.append(f"switch the primary from {pod} to the best of the others")
             action = "evict its pod" if self.method is Method.POD else "end its mysqld, the container starts again"
             lines.append(f"restart {pod} ({action}; at most {self.seconds[pod]} s)")

@@ -6,7 +6,7 @@ import os
 import textwrap
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 
 import click
@@ -21,6 +21,7 @@ from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.restart import RestartEvent, election_weights, identities, reasons_not_to_restart, restart
 from steps.mysql.restart_plan import Method, Plan, RestartOptions, ceil_to_second, plan, server_instance
 from steps.mysql.waiting import ClusterSnapshot, read_cluster, read_settled_cluster
+from steps.options import allow_restart_outage
 from steps.options import dry_run as dry_run_option
 from steps.options import workflow as workflow_option
 from steps.parameters import Text
@@ -170,6 +171,7 @@ class RunSummary:
 )
 @app_url_option
 @app_verify_tls_option
+@allow_restart_outage
 @dry_run_option
 def rolling_restart(
     namespace: str,
@@ -182,6 +184,7 @@ def rolling_restart(
     app_url: str | None,
     app_verify_tls: bool,
     dry_run: bool,
+    allow_outage: bool = False,
 ) -> RollingRestartOutputs:
     """Restart every server of a cluster: secondaries first, then the primary, once another member has taken over.
 
@@ -196,6 +199,7 @@ def rolling_restart(
     snapshot = read_settled_cluster(kube, cluster, credentials)
     app_endpoint = endpoint_to_watch(kube, cluster, app_url, app_verify_tls, measure=measure)
     options, started, resumed = _restart_options(resource, workflow, Method(method), after, member_timeout_seconds)
+    options = replace(options, allow_outage=allow_outage)
     instances = [server_instance(pod) for pod in snapshot.servers]
     restart_plan = plan(instances, snapshot.topology, election_weights(snapshot.topology, credentials), options)
     run = RunSummary(
@@ -206,7 +210,7 @@ def rolling_restart(
         resumed=resumed,
     )
     log("plan-made", cluster=cluster, plan=str(restart_plan), began=format_time(started), taken_up=resumed)
-    reasons = [] if resumed else refusals(snapshot, workflow, measure=measure)
+    reasons = [] if resumed else refusals(snapshot, workflow, measure=measure, allow_outage=allow_outage)
     planned = _outputs(kube, credentials, run, describe_dry_run(restart_plan, reasons, cluster)) if dry_run else None
     if reasons:
         raise Refused.because(reasons, planned)
@@ -216,12 +220,7 @@ def rolling_restart(
         original = identities(
             {instance.pod: instance for instance in instances if instance.pod in restart_plan.order}, options.method
         )
-        options = RestartOptions(
-            method=options.method,
-            since=options.since,
-            member_seconds=options.member_seconds,
-            original_identities=original,
-        )
+        options = replace(options, original_identities=original)
         before = {"began": format_time(started), "method": method, "servers": original}
         cluster_lock.acquire(
             kube, cluster, cluster_lock.ClusterLock(workflow, NAME, cluster_lock.now(), before, _expiry(restart_plan))
@@ -289,10 +288,10 @@ def _restart_options(
     )
 
 
-def refusals(snapshot: ClusterSnapshot, workflow: str, *, measure: bool) -> list[str]:
+def refusals(snapshot: ClusterSnapshot, workflow: str, *, measure: bool, allow_outage: bool = False) -> list[str]:
     """Return every reason not to begin now."""
     lock = cluster_lock.read(snapshot.cluster)
-    reasons = reasons_not_to_restart(snapshot)
+    reasons = reasons_not_to_restart(snapshot, allow_outage=allow_outage)
     if lock is not None and lock.workflow != workflow:
         reasons.append(cluster_lock.locked_message(str(snapshot.cluster["metadata"]["name"]), lock))
     if measure and not snapshot.ready_routers:

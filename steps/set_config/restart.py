@@ -47,6 +47,8 @@ def roll(
 ) -> list[str]:
     """Restart the servers in some pods, one after another, as rolling-restart does; return those that were.
 
+    The cluster may have any size: set-config asks for `allow-outage` before it changes anything.
+
     Args:
         kube: of the cluster's namespace.
         cluster: its name.
@@ -73,7 +75,7 @@ def roll(
             restarted.append(progress.pod)
 
     original = {name_of(pod): SPARED for pod in kube.servers(cluster)} | {pod: identities[pod] for pod in pods}
-    options = RestartOptions(method=Method.POD, since=None, member_seconds=seconds, original_identities=original)
+    options = RestartOptions(method=Method.POD, member_seconds=seconds, original_identities=original, allow_outage=True)
     try:
         restart(
             kube,

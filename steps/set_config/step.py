@@ -22,9 +22,10 @@ from steps.mysql import cluster_config
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
 from steps.mysql.option_file import settings_of
 from steps.mysql.restart import reasons_not_to_restart
-from steps.mysql.restart_plan import Method, server_instance
+from steps.mysql.restart_plan import Method, server_instance, too_few_servers
 from steps.mysql.topology import server_addresses
 from steps.mysql.waiting import ClusterSnapshot, read_settled_cluster
+from steps.options import allow_restart_outage
 from steps.options import dry_run as dry_run_option
 from steps.options import workflow as workflow_option
 from steps.report.verdict import count
@@ -71,9 +72,16 @@ class SetConfigOutputs:
     help="Seconds that one member may take to restart for a static setting. 0: the grace period of its "
     "pod, plus 600 s.",
 )
+@allow_restart_outage
 @dry_run_option
 def set_config(
-    namespace: str, cluster: str, workflow: str, settings: str | None, member_timeout_seconds: int, dry_run: bool
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    settings: str | None,
+    member_timeout_seconds: int,
+    dry_run: bool,
+    allow_outage: bool = False,
 ) -> SetConfigOutputs:
     """Set server variables on every member and in what is written down, or on none: static ones by a rolling restart.
 
@@ -100,6 +108,11 @@ def set_config(
         if guards:  # a dry run without a plan, since a member is away or the ConfigMap is
             raise Refused.because([*guards, *forbidden(requested or [])]) from error
         raise
+    if config_survey.plan.restarts and not (allow_outage or resumed or config_survey.refusals):
+        static = ", ".join(sorted(config_survey.plan.static))
+        guards += [
+            f"a restart is needed for {static}, and {why}" for why in too_few_servers(snapshot.topology.expected)
+        ]
     log("plan-made", cluster=cluster, changes=_changed_names(config_survey.plan), restarts=config_survey.plan.restarts)
     planned = (
         _outputs(config_survey, describe_dry_run(config_survey, [*guards, *config_survey.refusals], cluster))
@@ -136,7 +149,8 @@ def set_config(
 def refusals(snapshot: ClusterSnapshot, workflow: str) -> list[str]:
     """Return every reason not to begin now: settings are for all members, so all have to be there."""
     lock = cluster_lock.read(snapshot.cluster)
-    found = reasons_not_to_restart(snapshot)
+    # The cluster's size matters only if the plan has a restart.
+    found = reasons_not_to_restart(snapshot, allow_outage=True)
     if lock is not None and lock.workflow != workflow:
         found.append(cluster_lock.locked_message(str(snapshot.cluster["metadata"]["name"]), lock))
     return found
@@ -301,6 +315,8 @@ def describe_dry_run(config_survey: ConfigSurvey, refusals: Sequence[str], clust
     else:
         action = f"It would change {count(len(names), 'setting')}" if names else "Everything is so already"
         order = f", and restart {', '.join(restarts)}: one after another, the primary last" if restarts else ""
+        if restarts and len(config_survey.plan.states) == 1:
+            order = f", and restart {restarts[0]}, the only server: the database is down until it is back"
         lines += _wrapped(f"{action}{order}.")
     return "\n".join(lines + [line for note in config_survey.notes for line in _wrapped(f"note: {note}")])
 

@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from steps.mysql.restart_plan import outage_notice
 from steps.upgrade_cluster.compatibility import Finding
 from steps.upgrade_cluster.version_path import Back, Path, Version
 
@@ -73,7 +74,9 @@ class Plan:
         if self.routers:
             lines.append(f"wait until {self.routers} of {self.routers} Routers run {target} and are ready")
         for pod in self.order:
-            if pod == self.primary and len(self.order) > 1:
+            if len(self.images) == 1:
+                lines.append(outage_notice(pod))
+            elif pod == self.primary and len(self.order) > 1:
                 lines.append(f"switch the primary from {pod} to the best of the others")
             elif pod == self.primary:
                 lines.append(f"switch the primary away from {pod}")
@@ -89,7 +92,9 @@ class Plan:
             f"a failed run goes back by itself where it may: spec.version {target} -> {self.old}, pods that did not "
             "come up are deleted, members that run the new version are replaced one by one"
         ]
-        if self.path.back is Back.COPY:
+        if self.path.back is Back.COPY and len(self.images) == 1:
+            ways.append(f"once the only server has run {target}: restore the backup into a new cluster of {self.old}")
+        elif self.path.back is Back.COPY:
             ways.append(
                 f"it may only until the first server has run {target}: {self.old} does not start on data files of "
                 "another series. From then on either go forward (run this again, it goes on where it stopped), or, "

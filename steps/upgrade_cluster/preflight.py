@@ -12,7 +12,7 @@ from steps.kube.client import Kube
 from steps.locks import cluster_lock
 from steps.mysql.connection import Credentials
 from steps.mysql.restart import election_weights, reasons_not_to_restart
-from steps.mysql.restart_plan import SERVER_CONTAINER, restart_order
+from steps.mysql.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
 from steps.mysql.waiting import ClusterSnapshot, read_settled_cluster
 from steps.upgrade_cluster import operator_version
 from steps.upgrade_cluster.compatibility import ACCEPTABLE, findings
@@ -37,6 +37,7 @@ class UpgradeRequest:
         make_backup: whether one is made where there is none that young.
         accepted: names of findings that are all right.
         measure: whether clients write meanwhile.
+        allow_outage: whether servers may restart in a cluster of one or two.
     """
 
     version: Version
@@ -44,10 +45,11 @@ class UpgradeRequest:
     make_backup: bool
     accepted: tuple[str, ...]
     measure: bool
+    allow_outage: bool = False
 
 
 def parse_request(
-    version: str, backup_max_age: str, make_backup: bool, accept: str | None, measure: bool
+    version: str, backup_max_age: str, make_backup: bool, accept: str | None, measure: bool, allow_outage: bool = False
 ) -> UpgradeRequest:
     """Return what was asked for.
 
@@ -66,6 +68,7 @@ def parse_request(
         make_backup=make_backup,
         accepted=names,
         measure=measure,
+        allow_outage=allow_outage,
     )
 
 
@@ -105,7 +108,7 @@ def preflight(
         StepError: the servers cannot be asked; nothing can be said then.
     """
     snapshot = read_settled_cluster(kube, cluster, credentials)
-    reasons = reasons_not_to_restart(snapshot)
+    reasons = reasons_not_to_restart(snapshot, allow_outage=True)  # its size is checked below
     lock = cluster_lock.read(snapshot.cluster)
     if lock is not None and lock.workflow != workflow:
         reasons.append(cluster_lock.locked_message(cluster, lock))
@@ -133,6 +136,8 @@ def preflight(
     outdated += [pod for pod, version in versions.items() if version != request.version and pod not in outdated]
     order = restart_order(outdated, snapshot.topology, election_weights(snapshot.topology, credentials))
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
+    if order and not request.allow_outage:
+        reasons += too_few_servers(snapshot.topology.expected)
     backup, missing = _backup(cluster, kube.namespace, request, backups)
     if missing and not request.make_backup and order:
         reasons.append(missing)

@@ -160,6 +160,12 @@ def _require_way_back(servers: list[Object], before: Mapping[str, Any]) -> None:
         return
     target = str(before.get("target"))
     changed = [name_of(pod) for pod in servers if tag(pod["spec"], SERVER_CONTAINER) == target and has_run(pod)]
+    if changed and len(servers) == 1:
+        raise RollbackNotPossible(
+            f"{changed[0]}, the only server, has run {target} already, and {before['version']} does not start on data "
+            f"files of another series, so nothing was set back. Fix the server and run {NAME} with version={target} "
+            f"again, or restore a backup into a new cluster of version {before['version']}."
+        )
     if changed:
         raise RollbackNotPossible(
             f"{', '.join(changed)} has run {target} already, and {before['version']} does not start on data files of "
@@ -216,7 +222,8 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
         kube,
         cluster,
         credentials,
-        RestartOptions(method=Method.POD, since=None, member_seconds=0, original_identities=identities),
+        # A small cluster was only upgraded with allow-outage, which covers the way back.
+        RestartOptions(method=Method.POD, original_identities=identities, allow_outage=True),
         workflow=lock.workflow,
     )
     return [f"{name} went back to {old}" for name in remaining]

@@ -25,6 +25,7 @@ from steps.mysql.innodbcluster import VERSION
 from steps.mysql.restart import RestartEvent
 from steps.mysql.restart_plan import Method, RestartOptions, server_instance
 from steps.mysql.waiting import ClusterSnapshot, read_cluster
+from steps.options import allow_restart_outage
 from steps.options import dry_run as dry_run_option
 from steps.options import workflow as workflow_option
 from steps.parameters import Text
@@ -114,6 +115,7 @@ class UpgradeClusterOutputs:
 @make_option
 @accept_option
 @measure_option
+@allow_restart_outage
 @dry_run_option
 def check_upgrade(
     namespace: str,
@@ -125,9 +127,10 @@ def check_upgrade(
     accept: str | None,
     measure: bool,
     dry_run: bool,
+    allow_outage: bool = False,
 ) -> CheckUpgradeOutputs:
     """Check whether a cluster may be upgraded, and print the plan and how to go back; changes nothing."""
-    request = parse_request(version, backup_max_age, make_backup, accept, measure)
+    request = parse_request(version, backup_max_age, make_backup, accept, measure, allow_outage)
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     if is_resumed(resource, workflow):
@@ -154,6 +157,7 @@ def check_upgrade(
     help="Seconds that one member may take to shut down, start and catch up. 0: the grace period of its "
     "pod, plus 600 s.",
 )
+@allow_restart_outage
 def upgrade_cluster(
     namespace: str,
     cluster: str,
@@ -163,6 +167,7 @@ def upgrade_cluster(
     accept: str | None,
     measure: bool,
     member_timeout_seconds: int,
+    allow_outage: bool = False,
 ) -> UpgradeClusterOutputs:
     """Give Routers and servers another version: Routers first, then secondaries, then the old primary.
 
@@ -170,7 +175,7 @@ def upgrade_cluster(
     Goes back by itself where one does not come up, as far as MySQL lets it.
     """
     stop_reason = stop_on_sigterm()
-    request = parse_request(version, backup_max_age, False, accept, measure)
+    request = parse_request(version, backup_max_age, False, accept, measure, allow_outage)
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
@@ -196,8 +201,13 @@ def upgrade_cluster(
         raise StepError(f"{failed} {outcome}", _outputs(kube, credentials, run))
     router = None if lock.previous_state.get("router") is None else version
     identities = {str(pod): str(uid) for pod, uid in (lock.previous_state.get("servers") or {}).items()}
+    # The preflight has asked for allow-outage if the cluster is small and a server has to restart.
     options = RestartOptions(
-        method=Method.POD, since=None, member_seconds=member_timeout_seconds, original_identities=identities
+        method=Method.POD,
+        since=None,
+        member_seconds=member_timeout_seconds,
+        original_identities=identities,
+        allow_outage=True,
     )
     roll = RollingUpgrade(
         kube=kube,

@@ -34,6 +34,8 @@ EACH = pytest.mark.parametrize("runbook", RUNBOOKS, ids=lambda runbook: runbook.
 
 
 def good_value(parameter: Parameter) -> Any:
+    if parameter.name == "allow-outage":
+        return "false"
     if parameter.enum:
         return parameter.enum[0]
     if parameter.kind in ("integer", "number"):
@@ -171,6 +173,12 @@ def test_a_text_means_the_same_to_the_step_and_to_the_filter(text: Text) -> None
     for value in tried:
         passes = run(script(runbook.parameters), event({"t": value}), environment()).value
         assert passes is bool(re.fullmatch(text.regex[1:-1], value, re.DOTALL)), value
+
+
+@EACH
+def test_no_webhook_allows_an_outage(runbook: Runbook) -> None:
+    for value in (True, "true", " Yes"):
+        assert "allow-outage" in reason(runbook, {**good_body(runbook), "allow-outage": value})
 
 
 def test_classes_are_escaped() -> None:

@@ -11,6 +11,8 @@ metadata:
 
       The run stops if a member does not come back in time, if the quorum would be at risk, or if a disruption budget blocks a
       pod. The other servers keep working. To restart only the rest, run it again with `since`. `dry-run` shows the order.
+
+      In a cluster of one or two servers, a restart needs `allow-outage`.
     workflows.argoproj.io/description: Restarts every server, one after another.
     workflows.argoproj.io/title: Rolling restart
   labels:
@@ -47,6 +49,12 @@ spec:
           - "true"
           - "false"
         value: "true"
+      - name: allow-outage
+        description: Allow restarts in a cluster of one or two servers. With one, the database is down until it is back. With two, it is down if either fails meanwhile. A webhook cannot allow this.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
       - name: dry-run
         description: Only show the plan; change nothing. It fails if the run itself would be refused.
         enum:
@@ -126,6 +134,7 @@ spec:
           - "--measure={{inputs.parameters.measure}}"
           - "--app-url={{inputs.parameters.app-url}}"
           - "--app-verify-tls={{inputs.parameters.app-verify-tls}}"
+          - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -161,6 +170,7 @@ spec:
           - name: measure
           - name: app-url
           - name: app-verify-tls
+          - name: allow-outage
           - name: dry-run
       outputs:
         parameters:

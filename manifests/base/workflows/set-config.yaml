@@ -12,6 +12,8 @@ metadata:
       Dynamic variables take effect at once, static ones by a rolling restart. If a member refuses a value or does not start
       with it, everything is rolled back. Without `settings`, the run corrects what differs from `spec.mycnf`. `dry-run` shows
       the differences and the plan.
+
+      In a cluster of one or two servers, a restart needs `allow-outage`.
     workflows.argoproj.io/description: Changes server settings on all members.
     workflows.argoproj.io/title: Set config
   labels:
@@ -27,6 +29,12 @@ spec:
       - name: member-timeout-seconds
         description: 'Seconds that one member may take to restart for a static setting. 0: the grace period of its pod, plus 600 s.'
         value: "0"
+      - name: allow-outage
+        description: Allow restarts in a cluster of one or two servers. With one, the database is down until it is back. With two, it is down if either fails meanwhile. A webhook cannot allow this.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
       - name: dry-run
         description: Only show the plan; change nothing. It fails if the run itself would be refused.
         enum:
@@ -72,6 +80,7 @@ spec:
           - "--cluster={{inputs.parameters.cluster}}"
           - "--settings={{inputs.parameters.settings}}"
           - "--member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}"
+          - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -103,6 +112,7 @@ spec:
           - name: cluster
           - name: settings
           - name: member-timeout-seconds
+          - name: allow-outage
           - name: dry-run
       outputs:
         parameters:

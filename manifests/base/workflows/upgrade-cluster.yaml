@@ -12,6 +12,8 @@ metadata:
       settings, plugins and accounts work in the new version, and that there is a recent backup (`backup-max-age`). With
       `make-backup`, it makes one if needed. If a server does not start, the upgrade is rolled back as far as MySQL allows.
       `dry-run` shows the whole plan and the way back.
+
+      In a cluster of one or two servers, a restart needs `allow-outage`.
     workflows.argoproj.io/description: Upgrades MySQL, one server at a time.
     workflows.argoproj.io/title: Upgrade cluster
   labels:
@@ -41,6 +43,12 @@ spec:
           - "true"
           - "false"
         value: "true"
+      - name: allow-outage
+        description: Allow restarts in a cluster of one or two servers. With one, the database is down until it is back. With two, it is down if either fails meanwhile. A webhook cannot allow this.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
       - name: dry-run
         description: Only show the plan; change nothing. It fails if the run itself would be refused.
         enum:
@@ -155,6 +163,7 @@ spec:
           - "--make-backup={{inputs.parameters.make-backup}}"
           - "--accept={{inputs.parameters.accept}}"
           - "--measure={{inputs.parameters.measure}}"
+          - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
@@ -279,6 +288,7 @@ spec:
           - name: make-backup
           - name: accept
           - name: measure
+          - name: allow-outage
           - name: dry-run
       outputs:
         parameters:
@@ -500,6 +510,7 @@ spec:
           - "--accept={{inputs.parameters.accept}}"
           - "--measure={{inputs.parameters.measure}}"
           - "--member-timeout-seconds={{inputs.parameters.member-timeout-seconds}}"
+          - "--allow-outage={{inputs.parameters.allow-outage}}"
           - "--namespace={{workflow.namespace}}"
           - "--workflow={{workflow.name}}"
         command:
@@ -623,6 +634,7 @@ spec:
           - name: accept
           - name: measure
           - name: member-timeout-seconds
+          - name: allow-outage
       outputs:
         parameters:
           - name: old-version
@@ -747,6 +759,8 @@ spec:
                   value: '{{workflow.parameters.accept}}'
                 - name: measure
                   value: '{{workflow.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
             template: check-upgrade
@@ -788,6 +802,8 @@ spec:
                   value: '{{workflow.parameters.measure}}'
                 - name: member-timeout-seconds
                   value: '{{workflow.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
             template: upgrade-cluster
             when: '{{steps.check-upgrade.outputs.parameters.goes-on}} == true'
   volumes:

@@ -221,6 +221,7 @@ spec:
             {name = "since", kind = "text", may_be_empty = true, alphabet = "0-9TZ%:%.%+%-", first = "0-9", last = "0-9Z", longest = 35, pattern = "[0-9][0-9TZ:.+-]*[0-9Z], at most 35 characters"},
             {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
             {name = "measure", kind = "boolean", allowed = {"true", "false"}},
+            {name = "allow-outage", kind = "boolean", allowed = {"false"}},
             {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
           }
           local passed
@@ -258,6 +259,7 @@ spec:
           local rules = {
             {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
             {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
+            {name = "allow-outage", kind = "boolean", allowed = {"false"}},
             {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
           }
           local passed
@@ -317,6 +319,7 @@ spec:
             {name = "version", kind = "text", required = true, alphabet = "0-9%.", first = "0-9", last = "0-9", longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
             {name = "make-backup", kind = "boolean", allowed = {"true", "false"}},
             {name = "measure", kind = "boolean", allowed = {"true", "false"}},
+            {name = "allow-outage", kind = "boolean", allowed = {"false"}},
             {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
             {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
           }
@@ -1516,7 +1519,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"method": "pod", "since": "", "member-timeout-seconds": "0", "measure": "true", "dry-run": "false"}'
+                  defaults: '{"method": "pod", "since": "", "member-timeout-seconds": "0", "measure": "true", "allow-outage": "false", "dry-run": "false"}'
                   template: rolling-restart
       rateLimit:
         requestsPerUnit: 5
@@ -1557,6 +1560,11 @@ spec:
                 value: "true"
             - dest: spec.arguments.parameters.5.value
               src:
+                dataKey: body.allow-outage
+                dependencyName: rolling-restart
+                value: "false"
+            - dest: spec.arguments.parameters.6.value
+              src:
                 dataKey: body.dry-run
                 dependencyName: rolling-restart
                 value: "false"
@@ -1580,6 +1588,7 @@ spec:
                     - name: since
                     - name: member-timeout-seconds
                     - name: measure
+                    - name: allow-outage
                     - name: dry-run
                 workflowTemplateRef:
                   name: rolling-restart
@@ -1710,7 +1719,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"member-timeout-seconds": "0", "dry-run": "false"}'
+                  defaults: '{"member-timeout-seconds": "0", "allow-outage": "false", "dry-run": "false"}'
                   template: set-config
       rateLimit:
         requestsPerUnit: 5
@@ -1736,6 +1745,11 @@ spec:
                 value: "0"
             - dest: spec.arguments.parameters.2.value
               src:
+                dataKey: body.allow-outage
+                dependencyName: set-config
+                value: "false"
+            - dest: spec.arguments.parameters.3.value
+              src:
                 dataKey: body.dry-run
                 dependencyName: set-config
                 value: "false"
@@ -1756,6 +1770,7 @@ spec:
                   parameters:
                     - name: cluster
                     - name: member-timeout-seconds
+                    - name: allow-outage
                     - name: dry-run
                 workflowTemplateRef:
                   name: set-config
@@ -1982,7 +1997,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"make-backup": "false", "measure": "true", "dry-run": "false", "member-timeout-seconds": "0"}'
+                  defaults: '{"make-backup": "false", "measure": "true", "allow-outage": "false", "dry-run": "false", "member-timeout-seconds": "0"}'
                   template: upgrade-cluster
       rateLimit:
         requestsPerUnit: 5
@@ -2017,10 +2032,15 @@ spec:
                 value: "true"
             - dest: spec.arguments.parameters.4.value
               src:
-                dataKey: body.dry-run
+                dataKey: body.allow-outage
                 dependencyName: upgrade-cluster
                 value: "false"
             - dest: spec.arguments.parameters.5.value
+              src:
+                dataKey: body.dry-run
+                dependencyName: upgrade-cluster
+                value: "false"
+            - dest: spec.arguments.parameters.6.value
               src:
                 dataKey: body.member-timeout-seconds
                 dependencyName: upgrade-cluster
@@ -2044,6 +2064,7 @@ spec:
                     - name: version
                     - name: make-backup
                     - name: measure
+                    - name: allow-outage
                     - name: dry-run
                     - name: member-timeout-seconds
                 workflowTemplateRef:
