@@ -8,15 +8,49 @@ local function show(value)
   return "'" .. text .. "'"
 end
 
+-- As problem() in steps/parameters/spelling.py.
+local function check_form(rule, value)
+  local number, unit = value:match("^(%d+%.?%d*) *(.*)$")
+  unit = unit or "?"
+  if rule.form == "duration" and value ~= "0" and value:gsub("%d+[smhd]", "") ~= "" then
+    if unit == "" then return "the unit is missing: write " .. ("Ns, Nm, Nh or Nd"):gsub("N", number) end
+    if unit == "M" then return "M could be minutes or months: write m for minutes, or d for days" end
+    return "write numbers with s, m, h or d, such as 90s or 1h30m"
+  elseif rule.form == "size" then
+    if unit:find("^[KMGTPE]i$") or unit:find("^[kMGTPE]$") or unit:find("^[eE]%d+$") then return nil end
+    if #value >= 7 and value:find("^%d+$") then return nil end
+    local letter = unit:upper():match("^([MGTPE])B?$")
+    if letter then return "write " .. ("Ni (powers of 1024) or N (powers of 1000)"):gsub("N", number .. letter) end
+    return "write a number with Mi, Gi or Ti, such as 5Gi"
+  elseif rule.form == "version" and not value:find("^%d+%.%d+%.%d+%.?%d*$") then
+    for _, series in ipairs(rule.series) do
+      if value == series then return nil end
+    end
+    if value:find("^%d+%.%d+$") then return "name a release of that series: " .. value .. ".N" end
+    return "write three numbers, such as 9.7.4"
+  end
+end
+
+local function check_characters(rule, value)
+  if value == "" then return "it is empty" end
+  if #value > rule.longest then return "it is too long" end
+  local character = value:match("[^" .. rule.alphabet .. "][\128-\191]*")
+  if character then return "it cannot contain " .. (character == " " and "a space" or show(character)) end
+  if not value:find("^[" .. rule.first .. "]") then return "it cannot start with " .. show(value:sub(1, 1)) end
+  if not value:find("[" .. rule.last .. "]$") then return "it cannot end with " .. show(value:sub(-1)) end
+end
+
 local function check_text(rule, value)
   if not rule.alphabet then
     if #value > 1024 then return "is longer than 1024 characters" end
     if value:find("{{", 1, true) then return "holds '{{', which Argo would expand" end
     if value:find("%c") then return "holds a control character" end
-  elseif #value > rule.longest or not value:find("^[" .. rule.first .. "]") or not value:find("[" .. rule.last .. "]$")
-      or value:find("[^" .. rule.alphabet .. "]") then
-    return show(value) .. " does not match " .. rule.pattern
+    return nil
   end
+  local wrong = #value <= 60 and check_form(rule, value)
+  if wrong then return show(value) .. " is not a " .. rule.form .. ": " .. wrong end
+  wrong = check_characters(rule, value)
+  if wrong then return show(value) .. " does not match " .. rule.pattern .. ": " .. wrong end
 end
 
 local function check_number(rule, value)
@@ -27,7 +61,8 @@ local function check_number(rule, value)
     number = #text <= 20 and text:find(form) and tonumber(text) or nil
   end
   if type(number) ~= "number" or (rule.kind == "integer" and number ~= math.floor(number)) then
-    return show(value) .. " is no " .. rule.kind
+    local hint = text:find(",", 1, true) and ": write it without a comma, such as 1500 or 1.5" or ""
+    return show(value) .. " is no " .. rule.kind .. hint
   end
   if number < (rule.least or -9007199254740992) then return text .. " is less than " .. (rule.least or "-2^53") end
   if number > (rule.most or 9007199254740992) then return text .. " is more than " .. (rule.most or "2^53") end

@@ -30,13 +30,19 @@ def build() -> dict[str, Any]:
 def sensor(runbooks: Iterable[Runbook], repository: str = f"{OWNER}/{REPOSITORY}") -> dict[str, Any]:
     """Return the Sensor for the given runbooks and the deliveries of one repository."""
     known = list(runbooks)
-    variables = {DISPATCH: Path(__file__).with_name("dispatch.lua").read_text(), OURS: repository}
+    scripts = lua.environment()
+    # In this order, because patches address variables by their index.
+    variables = {
+        lua.VARIABLE: scripts[lua.VARIABLE],
+        DISPATCH: Path(__file__).with_name("dispatch.lua").read_text(),
+        OURS: repository,
+    }
     return {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "Sensor",
         "metadata": {"name": NAME, "labels": {"app.kubernetes.io/part-of": "tiphys"}},
         "spec": {
-            "template": events_pod(SERVICE_ACCOUNT, lua.environment() | variables),
+            "template": events_pod(SERVICE_ACCOUNT, variables | scripts),
             "dependencies": [_dependency(runbook) for runbook in known],
             "triggers": [trigger(runbook, "github") for runbook in known],
         },
@@ -44,11 +50,12 @@ def sensor(runbooks: Iterable[Runbook], repository: str = f"{OWNER}/{REPOSITORY}
 
 
 def _dependency(runbook: Runbook) -> dict[str, Any]:
+    read = f'local event = assert(loadstring(os.getenv("{DISPATCH}")))(event, os.getenv("{OURS}"))\n'
     is_meant = f'if event.runbook ~= "{runbook.name}" then return false end\n'
     return {
         "name": runbook.name,
         "eventSourceName": NAME,
         "eventName": EVENT,
-        "transform": {"script": f'return assert(loadstring(os.getenv("{DISPATCH}")))(event, os.getenv("{OURS}"))\n'},
+        "transform": {"script": read + lua.normalizing(runbook.parameters)},
         "filters": {"script": is_meant + lua.script(runbook.parameters)},
     }

@@ -13,12 +13,21 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from steps.parameters import Parameter, Text
+from steps.parameters.spelling import RELEASES
 
 VARIABLE = "TIPHYS_FILTER"
 """Variable of the Sensor's pod that holds the check."""
+NORMALIZE = "TIPHYS_NORMALIZE"
+"""Variable that holds the script that gives values their standard spelling."""
 
 
-def naming(prefix: str) -> str:
+def normalizing(parameters: Iterable[Parameter]) -> str:
+    """Return the end of a script for ``transform``: it returns `event` with its values in their standard spelling."""
+    forms = _table({f"[{_value(parameter.name)}]": parameter.form for parameter in parameters})
+    return f'return assert(loadstring(os.getenv("{NORMALIZE}")))(event, {forms})\n'
+
+
+def naming(prefix: str, parameters: Iterable[Parameter] = ()) -> str:
     """Return the script for ``transform`` that adds `run`: the run's name by its Idempotency-Key, empty without one.
 
     A transformation has a second good: Argo parses the event and writes it anew. Without it the filter would read the
@@ -26,10 +35,8 @@ def naming(prefix: str) -> str:
     arrive as the text "null" instead of being as good as absent.
     """
     return (
-        'local keys = event.header["Idempotency-Key"]\n'
-        f'event.run = keys and "{prefix}" .. tostring(keys[1]) or ""\n'
-        "return event\n"
-    )
+        f'local keys = event.header["Idempotency-Key"]\nevent.run = keys and "{prefix}" .. tostring(keys[1]) or ""\n'
+    ) + (normalizing(parameters) if parameters else "return event\n")
 
 
 def script(parameters: Iterable[Parameter]) -> str:
@@ -51,7 +58,8 @@ def script(parameters: Iterable[Parameter]) -> str:
 
 def environment() -> dict[str, str]:
     """Return the variables that the scripts need where they run."""
-    return {VARIABLE: Path(__file__).with_name("filter.lua").read_text()}
+    files = {VARIABLE: "filter.lua", NORMALIZE: "normalize.lua"}
+    return {variable: Path(__file__).with_name(file).read_text() for variable, file in files.items()}
 
 
 def _rule(parameter: Parameter) -> dict[str, object]:
@@ -75,6 +83,10 @@ def _rule(parameter: Parameter) -> dict[str, object]:
 
 def _text_rule(text: Text) -> dict[str, object]:
     rule: dict[str, object] = {part: lua_class(getattr(text, part)) for part in ("alphabet", "first", "last")}
+    if text.form:
+        rule["form"] = text.form
+    if text.form == "version":
+        rule["series"] = tuple(RELEASES)
     pattern = f"[{text.first}][{text.alphabet}]*[{text.last}], at most {text.max_length} characters"
     return rule | {"longest": text.max_length, "pattern": pattern}
 

@@ -48,7 +48,7 @@ def _dependency(runbook: Runbook) -> dict[str, Any]:
         "name": runbook.name,
         "eventSourceName": EVENT_SOURCE,
         "eventName": runbook.name,
-        "transform": {"script": naming(f"{runbook.name}-")},
+        "transform": {"script": naming(f"{runbook.name}-", runbook.parameters)},
         "filters": {"script": script(runbook.parameters)},
     }
 

@@ -65,7 +65,14 @@ class StepOption(click.Option):
     """An option for which the empty text means "not given", since an Argo parameter cannot be absent."""
 
     def type_cast_value(self, ctx: click.Context, value: Any) -> Any:
-        """Treat the empty text as None where None is the default."""
+        """Treat the empty text as None where None is the default, and normalize what was typed."""
+        if isinstance(value, str):
+            typed, value = value, describe(self).normalize(value)
+            if self.name == "cluster" and typed != value:
+                # Argo has named the run's mutex after the value as it was typed, so it keeps no other run out.
+                raise click.BadParameter(
+                    f"{typed[:60]!r} has a space at its start or end: write {value[:60]!r}", ctx, self
+                )
         if value == "" and not self.required:
             value = None if self.default is None else self.default
         return super().type_cast_value(ctx, value)

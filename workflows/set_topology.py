@@ -48,7 +48,7 @@ def build() -> WorkflowTemplate:
             Step(
                 name="lifetime",
                 template=wait.name,
-                arguments=[Parameter(name="lifetime", value="{{workflow.parameters.lifetime}}")],
+                arguments=[Parameter(name="lifetime", value="{{steps.set-topology.outputs.parameters.wait}}")],
                 when="{{steps.set-topology.outputs.parameters.goes-back}} == true",
             )
     return template

@@ -29,7 +29,7 @@ from steps.mysql.topology import QUEUES_SQL, Member, Topology, read_topology
 from steps.parameters import OBJECT_NAME, Text
 from steps.s3.bucket import Bucket
 
-PATTERNS = Text("patterns of schemas and tables, separated by commas", "A-Za-z0-9_.,*?$`-", 1000)
+PATTERNS = Text("patterns of schemas and tables, separated by commas", "A-Za-z0-9_.,*?$`-", 1000, form="patterns")
 BYTES_PER_CHUNK = 64 * 1000 * 1000
 MEMORY_MIB = 256
 

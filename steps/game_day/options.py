@@ -18,8 +18,10 @@ class Drills(Text):
         return super().convert(" ".join(str(value).split()), param, ctx)
 
 
-DRILLS = Drills("a list of drills, NAME[:parameter=value[;parameter=value]]", "A-Za-z0-9,:;=. -", 1000, first="a-z")
-NAMES_ONLY = Text("names of faults, without parameters", "a-z, -", 400, first="a-z", last="a-z")
+DRILLS = Drills(
+    "a list of drills, NAME[:parameter=value[;parameter=value]]", "A-Za-z0-9,:;=. -", 1000, first="a-z", form="drills"
+)
+NAMES_ONLY = Text("names of faults, without parameters", "a-z, -", 400, first="a-z", last="a-z", form="drills")
 """What a webhook may ask for: an entry's parameters could say what a webhook must not."""
 
 drills = option(

@@ -158,7 +158,7 @@ def needs_outage(fault: str) -> bool:
 
 def _value(option: click.Option, text: str) -> str:
     try:
-        value: Any = option.type(text, param=option, ctx=None)
+        value: Any = option.type(describe(option).normalize(text), param=option, ctx=None)
     except click.UsageError as error:
         raise BadParameters(error.format_message().rstrip(".")) from error
     return as_text(value)

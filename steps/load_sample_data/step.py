@@ -18,7 +18,7 @@ from steps.mysql.replication_wait import wait_until_applied
 from steps.mysql.topology import Topology, read_topology
 from steps.parameters import Text
 
-SCHEMA_NAME = Text("a schema's name", "A-Za-z0-9_", 64, first="A-Za-z")
+SCHEMA_NAME = Text("a schema's name", "A-Za-z0-9_", 64, first="A-Za-z", form="names")
 SYSTEM_SCHEMAS = ("mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata")
 
 

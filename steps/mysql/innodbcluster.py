@@ -9,8 +9,9 @@ from typing import Any
 
 from steps.errors import BadParameters
 from steps.kube.client import CLUSTER_LABEL, Object
-from steps.mysql.option_file import PLUGIN_VARIABLES
+from steps.mysql.option_file import PLUGIN_VARIABLES, split_settings
 from steps.parameters import Text
+from steps.parameters.spelling import RELEASES
 
 DRILLS_LABEL, ENVIRONMENT_LABEL = "tiphys.dev/drills", "tiphys.dev/environment"
 BACKUPS_LABEL = "tiphys.dev/backups"
@@ -23,9 +24,9 @@ SCRATCH_LABEL = "tiphys.dev/scratch"
 KEEP = "keep"
 """Value of a choice that leaves an existing cluster's label as it is."""
 
-SETTINGS = Text("server settings", "A-Za-z0-9_=.,:;/*+# -", 2000, first="a-z")
-QUANTITY = Text("a size", "0-9A-Za-z.", 16, first="1-9", last="0-9A-Za-z")
-VERSION = Text("a version", "0-9.", 12, first="0-9", last="0-9")
+SETTINGS = Text("server settings", "A-Za-z0-9_=.,:;/*+# -", 2000, first="a-z", form="settings")
+QUANTITY = Text("a size", "0-9A-Za-z.", 16, first="1-9", last="0-9A-Za-z", form="size")
+VERSION = Text("a version", "0-9.", 12, first="0-9", last="0-9", form="version")
 OLDEST_SERVER = (8, 0, 27)
 """The operator takes no older server (``MIN_SUPPORTED_MYSQL_VERSION`` in the ``config.py`` of 9.1.0-2.2.2)."""
 
@@ -79,7 +80,7 @@ def my_cnf(settings: str) -> str:
     Raises:
         BadParameters: one of them is no setting, or one that a cluster's caller must not choose.
     """
-    lines = [line.strip() for line in settings.split(";") if line.strip()]
+    lines = [line.strip() for part in settings.split(";") for line in split_settings(part) if line.strip()]
     for number, line in enumerate(lines):
         name = line.partition("=")[0].strip().replace("-", "_").lower()
         if not re.fullmatch(r"[a-z][a-z0-9_]*", name):
@@ -121,6 +122,14 @@ def version_for(server: str) -> str:
     return match[0] if match and tuple(map(int, match.groups())) >= OLDEST_SERVER else ""
 
 
+def release_of(version: str, *in_use: str) -> str:
+    """Return the release that a series such as 9.7 stands for: the tested one, or a newer one of `in_use`."""
+    if version not in RELEASES:
+        return version
+    releases = [one for one in map(version_for, in_use) if one.startswith(f"{version}.")]
+    return max([RELEASES[version], *releases], key=lambda one: int(one.rpartition(".")[2]))
+
+
 def new_cluster(cluster: str, request: ClusterRequest) -> Object:
     """Return the InnoDBCluster to create. Unless told otherwise it is for tests, and drills are allowed."""
     labels = {ENVIRONMENT_LABEL: "test", DRILLS_LABEL: "allowed", **request.labels}
@@ -136,7 +145,7 @@ def new_cluster(cluster: str, request: ClusterRequest) -> Object:
         },
     }
     if request.version:
-        spec["version"] = request.version
+        spec["version"] = release_of(request.version)
     if request.mycnf:
         spec["mycnf"] = my_cnf(request.mycnf)
     return {
@@ -195,7 +204,7 @@ def compare(cluster: Object, request: ClusterRequest) -> Difference:
         patch.setdefault("spec", {})["instances"] = request.servers
     if request.routers > routers:
         patch.setdefault("spec", {})["router"] = {"instances": request.routers}
-    if request.version and request.version != spec.get("version"):
+    if request.version and not f"{spec.get('version')}.".startswith(f"{request.version}."):
         refusals.append(
             f"{name} runs version {spec.get('version') or 'of the operator'} and {request.version} is asked for: "
             "leave the version empty here; changing it is an upgrade of its own"

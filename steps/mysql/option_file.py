@@ -226,3 +226,25 @@ def rounded(name: str, value: int, settings: Mapping[str, str]) -> int:
         if name in names:
             return value - value % size
     return value
+
+
+_SETTING = re.compile(r"""(\s*[\w.-]+\s*=\s*)("[^"]*"|'[^']*'|[^=#'"]*?)\s*(?:,\s*(?=[\w.-]+\s*=)|,?\s*$)""")
+_HAS_FLAGS = re.compile(r"\s*(loose[_-])?optimizer[_-](switch|trace|trace[_-]features)\s*=", re.IGNORECASE)
+
+
+def split_settings(line: str) -> list[str]:
+    """Return the settings that a person typed on one line, such as ``a=1, b=2 GB``, as lines of an option file.
+
+    A comma separates settings only before ``name=``, and never in quotes, in a comment, or in a value that is itself
+    a list of ``flag=value``, such as that of optimizer_switch.
+    """
+    settings = []
+    while not _HAS_FLAGS.match(line) and (found := _SETTING.match(line)):
+        value = re.sub(r"(?i)^(\d+) *([KMGT])(i?B|i)?$", r"\1\2", found[2])  # MySQL has only powers of 1024
+        if re.fullmatch(r"[\w., -]+", value):
+            value = re.sub(r" *, *", ",", value)
+        settings.append(found[1] + value)
+        line = line[found.end() :]
+    if _HAS_FLAGS.match(line):
+        line = re.sub(r" *, *", ",", line)
+    return [*settings, line] if line else settings

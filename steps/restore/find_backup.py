@@ -11,7 +11,7 @@ from steps.kube import client
 from steps.kube.client import Kube
 from steps.log import log
 from steps.mysql.connection import root_credentials
-from steps.mysql.innodbcluster import VERSION, version_for
+from steps.mysql.innodbcluster import VERSION, release_of, version_for
 from steps.mysql.topology import read_topology
 from steps.restore import request
 from steps.restore.load import check_empty, check_tables, is_older
@@ -85,6 +85,7 @@ def find_backup(
 
 def _version(plan: RestorePlan, asked: str | None) -> str:
     """Return the version of a new cluster; empty for the operator's own."""
+    asked = release_of(asked or "", plan.instance.server_version)
     if asked and is_older(asked, plan):
         raise Refused(
             f"The backup is of MySQL {plan.instance.server_version}, and version={asked} is asked for: an older server "

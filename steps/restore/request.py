@@ -18,8 +18,8 @@ from steps.parameters import CLUSTER_NAME, Text
 from steps.restore.foreign_dumps import BACKUP, find_foreign, is_foreign
 from steps.s3.bucket import Bucket
 
-SCHEMA_NAMES = Text("names of schemas, separated by commas", "A-Za-z0-9_,$-", 2000)
-TABLE_NAMES = Text("schema.table, several separated by commas", "A-Za-z0-9_,.$-", 2000)
+SCHEMA_NAMES = Text("names of schemas, separated by commas", "A-Za-z0-9_,$-", 2000, form="names")
+TABLE_NAMES = Text("schema.table, several separated by commas", "A-Za-z0-9_,.$-", 2000, form="names")
 
 backup = option(
     "--backup",

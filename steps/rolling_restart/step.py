@@ -43,7 +43,7 @@ WIDTH = 80
 AHEAD_SECONDS = 60
 """How far ahead of this clock a time may be: a run tells the next whole second, and clocks of nodes differ a little."""
 
-MOMENT = Text("a time such as 2026-11-21T19:30:00Z", "0-9TZ:.+-", 35, first="0-9", last="0-9Z")
+MOMENT = Text("a time such as 2026-11-21T19:30:00Z", "0-9TZ:.+-", 35, first="0-9", last="0-9Z", form="time")
 
 
 @dataclass(frozen=True)

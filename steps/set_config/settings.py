@@ -184,7 +184,9 @@ def parse(text: str) -> list[Setting]:
     """
     found: dict[str, Setting] = {}
     # A value in quotes may have semicolons in it.
-    for line in option_file.read(_SEPARATOR.sub(lambda found: found[1] or "\n", text), "mysqld"):
+    typed = _SEPARATOR.sub(lambda found: found[1] or "\n", text).split("\n")
+    separated = "\n".join(setting for part in typed for setting in option_file.split_settings(part))
+    for line in option_file.read(separated, "mysqld"):
         if not line.is_for_server:
             raise BadParameters(
                 f"settings: section [{line.section}] is not the server's; give only settings of [mysqld]"

@@ -61,7 +61,7 @@ class SetConfigOutputs:
 @option(
     "--settings",
     default=None,
-    help="Variables to set: name=value, one per line or separated by semicolons, or a part of a my.cnf. "
+    help="Variables to set: name=value, one per line or separated by semicolons or commas, or a part of a my.cnf. "
     "name=DEFAULT removes a setting. Empty: find where members or the ConfigMap differ from "
     "spec.mycnf, and correct them.",
 )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -23,6 +22,7 @@ from steps.mysql.waiting import read_cluster, read_settled_cluster
 from steps.options import dry_run as dry_run_option
 from steps.options import workflow as workflow_option
 from steps.parameters import OBJECT_NAME, Text
+from steps.parameters.spelling import duration_seconds
 from steps.set_topology.plan import ACCEPTABLE, Finding, Mode, Survey, findings, numbering, unaccepted
 from steps.set_topology.router_check import write_through
 from steps.set_topology.survey import survey
@@ -31,9 +31,8 @@ from steps.termination import stop_on_sigterm
 
 WIDTH = 100
 """Columns that a summary keeps to."""
-LIFETIME = Text("a duration such as 30m", "0-9smh", 12, first="1-9", last="smh")
-ACCEPT = Text("names of findings, separated by commas", "a-z,-", 120, first="a-z", last="a-z")
-_UNITS = {"s": 1, "m": 60, "h": 3600}
+LIFETIME = Text("a duration such as 30m", "0-9smhd", 12, first="1-9", last="smhd", form="duration")
+ACCEPT = Text("names of findings, separated by commas", "a-z,-", 120, first="a-z", last="a-z", form="choices")
 
 
 @dataclass(frozen=True)
@@ -43,6 +42,7 @@ class SetTopologyOutputs:
     mode: str = parameter("New mode of the group: multi-primary or single-primary.", is_global=True)
     primaries: str = parameter("Pods that accept writes afterwards, separated by commas.", is_global=True)
     goes_back: bool = parameter("Whether the run waits now, and goes back when its lifetime is over.")
+    wait: str = parameter("The lifetime as Argo reads it, such as 1800s.")
     expires: str = parameter("When the cluster switches back. Empty: never.", is_global=True)
     summary: str = parameter("What was done, or would be done, and the findings against it.", is_global=True)
 
@@ -245,6 +245,7 @@ def _outputs(
         mode=mode.value if mode else "",
         primaries=",".join(primaries),
         goes_back=bool(note and note.lifetime),
+        wait=f"{parse_lifetime(note.lifetime) if note and note.lifetime else 0}s",
         expires=expires,
         summary=summary,
     )
@@ -268,9 +269,8 @@ def parse_lifetime(lifetime: str) -> int:
     Raises:
         BadParameters: it is not a duration, or longer than a week.
     """
-    parts = re.findall(r"(\d+)([smh])", lifetime)
-    seconds = sum(int(number) * _UNITS[unit] for number, unit in parts)
-    if not parts or "".join(number + unit for number, unit in parts) != lifetime:
+    seconds = duration_seconds(lifetime)
+    if seconds is None:
         raise BadParameters(f"lifetime: {lifetime!r} is no duration such as 30m or 1h30m, of at most 168h")
     if not 0 < seconds <= 7 * 86400:
         raise BadParameters(f"lifetime: {lifetime} is out of range: more than 0s, and 168h (a week) at most")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import TYPE_CHECKING
@@ -14,6 +13,7 @@ from steps.mysql.connection import Credentials
 from steps.mysql.restart import election_weights, reasons_not_to_restart
 from steps.mysql.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
 from steps.mysql.waiting import ClusterSnapshot, read_settled_cluster
+from steps.parameters.spelling import duration_seconds
 from steps.upgrade_cluster import operator_version
 from steps.upgrade_cluster.compatibility import ACCEPTABLE, findings
 from steps.upgrade_cluster.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
@@ -23,8 +23,6 @@ from steps.upgrade_cluster.version_path import Version, lowest, parse, upgrade_p
 
 if TYPE_CHECKING:
     from steps.dumps.catalog import Catalog
-
-_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 @dataclass(frozen=True)
@@ -80,10 +78,10 @@ def parse_age(text: str) -> timedelta | None:
     """
     if text == "0":
         return None
-    parts = re.findall(r"(\d+)([smhd])", text)
-    if not parts or "".join(number + unit for number, unit in parts) != text:
+    seconds = duration_seconds(text)
+    if seconds is None:
         raise BadParameters(f"backup-max-age: {text!r} is no age such as 24h or 2d; 0 asks for no backup")
-    return timedelta(seconds=sum(int(number) * _UNITS[unit] for number, unit in parts))
+    return timedelta(seconds=seconds)
 
 
 def preflight(

@@ -21,9 +21,9 @@ from steps.kube.pods import name_of
 from steps.locks import cluster_lock
 from steps.log import log
 from steps.mysql.connection import Credentials, root_credentials
-from steps.mysql.innodbcluster import VERSION
+from steps.mysql.innodbcluster import VERSION, release_of
 from steps.mysql.restart import RestartEvent
-from steps.mysql.restart_plan import Method, RestartOptions, server_instance
+from steps.mysql.restart_plan import SERVER_CONTAINER, Method, RestartOptions, server_instance
 from steps.mysql.waiting import ClusterSnapshot, read_cluster
 from steps.options import allow_restart_outage
 from steps.options import dry_run as dry_run_option
@@ -32,7 +32,7 @@ from steps.parameters import Text
 from steps.report.verdict import count
 from steps.termination import stop_on_sigterm
 from steps.upgrade_cluster.compatibility import ACCEPTABLE
-from steps.upgrade_cluster.images import resume_updates
+from steps.upgrade_cluster.images import resume_updates, tags
 from steps.upgrade_cluster.plan import Plan
 from steps.upgrade_cluster.preflight import UpgradeRequest, parse_request, preflight
 from steps.upgrade_cluster.roll import RollingUpgrade
@@ -42,15 +42,20 @@ from steps.workload.measure import MeasuredImpact, WorkloadMeasurement
 if TYPE_CHECKING:
     from steps.dumps.catalog import Catalog
 
-AGE = Text("an age such as 24h", "0-9smhd", 12, first="0-9", last="0-9smhd")
-ACCEPT = Text("names of findings, separated by commas", "a-z,-", 120, first="a-z", last="a-z")
+AGE = Text("an age such as 24h", "0-9smhd", 12, first="0-9", last="0-9smhd", form="duration")
+ACCEPT = Text("names of findings, separated by commas", "a-z,-", 120, first="a-z", last="a-z", form="choices")
 ROUTERS = "routers"
 """What the Routers' turn is called among the things done while clients write; pods have their own names."""
 SWITCH = "switch"
 FAILED = "failed"
 """In the note, once the way back has begun: why."""
 
-version_option = option("--version", required=True, type=VERSION, help="New MySQL version, such as 9.7.4.")
+version_option = option(
+    "--version",
+    required=True,
+    type=VERSION,
+    help="New MySQL version, such as 9.7.4. 9.7 means 9.7.4, unless a server runs a later 9.7.",
+)
 age_option = option(
     "--backup-max-age",
     type=AGE,
@@ -130,8 +135,9 @@ def check_upgrade(
     allow_outage: bool = False,
 ) -> CheckUpgradeOutputs:
     """Check whether a cluster may be upgraded, and print the plan and how to go back; changes nothing."""
-    request = parse_request(version, backup_max_age, make_backup, accept, measure, allow_outage)
     kube = client.connect(namespace)
+    version = _release(kube, cluster, version)
+    request = parse_request(version, backup_max_age, make_backup, accept, measure, allow_outage)
     resource = kube.cluster(cluster)
     if is_resumed(resource, workflow):
         return CheckUpgradeOutputs(False, True, "a run that was cut off is taken up again")
@@ -175,8 +181,9 @@ def upgrade_cluster(
     Goes back by itself where one does not come up, as far as MySQL lets it.
     """
     stop_reason = stop_on_sigterm()
-    request = parse_request(version, backup_max_age, False, accept, measure, allow_outage)
     kube = client.connect(namespace)
+    version = _release(kube, cluster, version)
+    request = parse_request(version, backup_max_age, False, accept, measure, allow_outage)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
     if is_resumed(resource, workflow):
@@ -239,6 +246,11 @@ def upgrade_cluster(
             outputs,
         )
     return outputs
+
+
+def _release(kube: Kube, cluster: str, version: str) -> str:
+    """Return the release to upgrade to; a series never means an older release than a server has."""
+    return release_of(version, *tags(kube.servers(cluster), SERVER_CONTAINER).values())
 
 
 def _upgrade_or_roll_back(

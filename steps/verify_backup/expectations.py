@@ -24,7 +24,9 @@ from typing import Any
 from steps.errors import BadParameters
 from steps.parameters import Text
 
-DURATION = Text("a length of time such as 90s, 15m, 12h or 2d", "0-9smhd", 12, first="0-9", last="smhd")
+DURATION = Text(
+    "a length of time such as 90s, 15m, 12h or 2d", "0-9smhd", 12, first="0-9", last="smhd", form="duration"
+)
 
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _COMPARED = re.compile(r"\s*(>=|<=|==|!=|<>|=|>|<)\s*(.+?)\s*", re.DOTALL)

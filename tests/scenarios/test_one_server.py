@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -16,6 +17,10 @@ def solo(platform: Platform) -> Iterator[str]:
     platform.succeeds("deploy-cluster", cluster="solo", servers=1, routers=1, version=older_version())
     yield "solo"
     platform.kube.delete("innodbclusters", "solo")
+    deadline = time.monotonic() + 180
+    while platform.kube.servers("solo") or platform.kube.routers("solo"):
+        assert time.monotonic() < deadline, "the pods of solo are still there"
+        time.sleep(0.2)
 
 
 def pod_uid(platform: Platform, cluster: str) -> str:
@@ -32,8 +37,9 @@ def variable(platform: Platform, cluster: str, name: str) -> object:
 
 def test_a_dynamic_setting_needs_no_restart(platform: Platform, solo: str) -> None:
     before = pod_uid(platform, solo)
-    platform.succeeds("set-config", cluster=solo, settings="max_connections=300")
+    platform.succeeds("set-config", cluster=solo, settings="max_connections=300, wait_timeout=600")
     assert variable(platform, solo, "max_connections") == 300
+    assert variable(platform, solo, "wait_timeout") == 600
     assert pod_uid(platform, solo) == before
 
 
@@ -74,3 +80,12 @@ def test_a_setting_that_the_server_does_not_start_with_is_undone(platform: Platf
     failed = platform.run("set-config", cluster=solo, settings="innodb_flush_method=nonsense", allow_outage="true")
     assert failed.phase == "Failed" and "Everything is as it was" in " ".join(platform.logs(failed).split())
     assert variable(platform, solo, "super_read_only") == 0
+
+
+@pytest.mark.soak
+def test_two_servers_need_allow_outage_too(platform: Platform, solo: str) -> None:
+    platform.succeeds("scale-cluster", cluster=solo, servers=2)
+    assert platform.run("rolling-restart", cluster=solo).phase == "Failed"
+    done = platform.succeeds("rolling-restart", cluster=solo, allow_outage="true")
+    assert (done.outputs["restarted"], done.outputs["lost-writes"]) == ("solo-1,solo-0", "0")
+    platform.succeeds("scale-cluster", cluster=solo, servers=1)

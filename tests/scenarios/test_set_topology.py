@@ -10,7 +10,7 @@ from whole_cluster import topology, until_whole
 def test_every_member_is_a_primary_until_the_lifetime_is_over(platform: Platform, demo: str) -> None:
     before = until_whole(platform, demo).primary
     assert before is not None
-    name = platform.submit("set-topology", cluster=demo, mode="multi-primary", lifetime="5s")
+    name = platform.submit("set-topology", cluster=demo, mode="multi-primary", lifetime="5 seconds")
     eventually("all are primaries", lambda: {one.role for one in topology(platform, demo).members} == {"PRIMARY"})
     done = platform.ended(name)
     assert done.phase == "Succeeded", platform.logs(done)

@@ -395,7 +395,7 @@ def test_numbers_that_are_good_are_left_alone() -> None:
 
 def test_lifetimes() -> None:
     assert [parse_lifetime(each) for each in ("30m", "1h30m", "90s")] == [1800, 5400, 90]
-    for wrong in ("30", "m30", "1d", "soon"):
+    for wrong in ("30", "m30", "1y", "soon"):
         with pytest.raises(BadParameters, match="is no duration"):
             parse_lifetime(wrong)
     for wrong in ("0m", "200h", "168h1s"):

@@ -144,7 +144,7 @@ def test_parameters_are_checked_before_anything_is_made(
         (["writers=0"], "writers=0 is not an integer from 1 to 32"),
         (["writers=four"], "writers=four is not an integer from 1 to 32"),
         (["max-write-downtime-seconds="], "must not be empty"),
-        (["dry-run=yes"], "dry-run=yes is not one of: true, false"),
+        (["dry-run=maybe"], "dry-run=maybe is not one of: true, false"),
         (["fault=kill-router"], "(did you mean router-kill?)"),
     ],
 )

@@ -11,7 +11,7 @@ def test_cluster_names_taken(name: str) -> None:
     assert CLUSTER_NAME.convert(name, None, None) == name
 
 
-@pytest.mark.parametrize("name", ["", "Demo", "1a", "a-", "a" * 29, "a b", "a\n", "a;rm", "{{x}}"])
+@pytest.mark.parametrize("name", ["", "Demo", "1a", "a-", "a" * 29, "a b", "a\nb", "a;rm", "{{x}}"])
 def test_cluster_names_refused(name: str) -> None:
     with pytest.raises(click.BadParameter):
         CLUSTER_NAME.convert(name, None, None)

@@ -50,11 +50,24 @@ def outcome(sensor: dict[str, Any], source: str, name: str, event: dict[str, Any
 @pytest.mark.parametrize("runbook", [*triggerable(), DRILL], ids=lambda runbook: runbook.name)
 def test_a_payload_means_what_the_webhooks_body_means(runbook: Runbook) -> None:
     webhook, by_github = (in_namespace(one) for one in (runbooks.sensor([runbook]), github.sensor([runbook], OURS)))
-    needed = {p.name: good(p) for p in runbook.parameters if p.default is None}
+    needed = {p.name: "9.7" if p.form == "version" else good(p) for p in runbook.parameters if p.default is None}
     tried: list[Any] = [needed, {}, None, [], ["a"], "text", 5, {**needed, "clutser": "demo"}]
     tried += [{**needed, name: "x"} for name in WITHHELD.get(runbook.name, ())]
     for parameter in runbook.parameters:
-        for value in (None, "", "{{workflow.name}}", "a; rm -rf /", {"a": 1}, ["a"], True, 7, -1, 1e300, "é" * 80):
+        for value in (
+            None,
+            "",
+            "{{workflow.name}}",
+            "a; rm -rf /",
+            {"a": 1},
+            ["a"],
+            " Yes ",
+            True,
+            7,
+            -1,
+            1e300,
+            "é" * 80,
+        ):
             tried.append({**needed, parameter.name: value})
     for body in tried:
         expected = outcome(webhook, "runbooks", runbook.name, {"header": {}, "body": body})

@@ -119,7 +119,7 @@ def test_how_a_server_failed_is_told() -> None:
     [
         (("ONLINE", "ONLINE", "RECOVERING"), "not whole (2/3 ONLINE, 1 RECOVERING"),
         (("ONLINE", "ONLINE"), "without one of its 2 servers the group has no quorum (2 needed)"),
-        (("ONLINE",), "without one of its 1 servers"),
+        (("ONLINE",), "only one server"),
     ],
 )
 def test_each_risk_is_told(states: tuple[str, ...], says: str) -> None:

@@ -41,7 +41,8 @@ def good_value(parameter: Parameter) -> Any:
     if parameter.kind in ("integer", "number"):
         return parameter.minimum if parameter.minimum is not None else 1
     if parameter.text:
-        return parameter.text.first[0] + parameter.text.last[-1]
+        examples = {"duration": "1h", "size": "5Gi", "version": "9.7.4"}
+        return examples.get(parameter.form, parameter.text.first[0] + parameter.text.last[-1])
     return "a text"
 
 
@@ -109,7 +110,7 @@ def test_bad_bodies_are_refused(runbook: Runbook, key: str | None) -> None:
         for bad in ("{{workflow.name}}", "{{=sprig.env('HOME')}}", {"a": 1}, ["a"], {}, []):
             assert f"parameter {parameter.name!r}: " in reason(runbook, {**good, parameter.name: bad}, key)
         if parameter.kind != "text":
-            for bad in ("no-such-value", "{{", "1; rm", "0x10", "1e3", "nan", "inf", " 1", "é" * 80):
+            for bad in ("no-such-value", "{{", "1; rm", "0x10", "1e3", "nan", "inf", "1 1", "é" * 80):
                 assert f"parameter {parameter.name!r}: " in reason(runbook, {**good, parameter.name: bad}, key)
         if parameter.kind in ("integer", "number"):
             assert parameter.name in reason(runbook, {**good, parameter.name: True}, key)

@@ -14,12 +14,12 @@ if TYPE_CHECKING:
     from steps.parameters import Parameter
 
 
-def errors_by_rules(template: dict[str, Any], values: Mapping[str, str], rules: Mapping[str, Parameter]) -> list[str]:
-    """Return the errors in values by the rules of the steps: types, ranges and patterns.
+def errors_by_rules(template: dict[str, Any], values: dict[str, str], rules: Mapping[str, Parameter]) -> list[str]:
+    """Normalize values in place, and return their errors by the rules of the steps: types, ranges and patterns.
 
     Args:
         template: the WorkflowTemplate.
-        values: the values.
+        values: as typed. Templates use some directly (mutex names, `when`), so submit the normalized ones.
         rules: of :func:`tiphys.runs.rules.rules_by_parameter`.
     """
     from tiphys.runs.rules import describe_values, value_error
@@ -28,6 +28,7 @@ def errors_by_rules(template: dict[str, Any], values: Mapping[str, str], rules: 
     errors = [f"{name} has no parameter {key!r}{_hint(key, list(rules))}" for key in values if key not in rules]
     for key, rule in rules.items():
         if key in values:
+            values[key] = rule.normalize(values[key])
             if reason := value_error(rule, values[key]):
                 shown = values[key] if len(values[key]) <= 60 else f"{values[key][:60]}..."
                 errors.append(f"{key}={shown} {reason}")

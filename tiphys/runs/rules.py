@@ -35,7 +35,7 @@ def rules_by_parameter(template: dict[str, Any]) -> dict[str, Parameter]:
 
 
 def value_error(rule: Parameter, value: str) -> str:
-    """Return why a value does not fit a parameter, "" if it does."""
+    """Return why a normalized value does not fit a parameter, "" if it does."""
     if value == rule.default:
         return ""
     if value == "":
@@ -48,8 +48,8 @@ def value_error(rule: Parameter, value: str) -> str:
         return f"is not one of: {', '.join(filter(None, rule.enum))}{did_you_mean(value, rule.enum)}"
     if rule.kind in ("integer", "number"):
         return _number_error(rule, value)
-    if rule.text and not re.fullmatch(rule.text.regex[1:-1], value, re.DOTALL):
-        return f"is not {rule.text.name}{_expected(rule)}"
+    if rule.text and (reason := rule.text.problem(value)):
+        return f"is not {rule.text.name}: {reason}"
     if re.search(r"[\x00-\x08\x0b-\x1f\x7f]", value):
         return "holds a control character"
     return ""
@@ -65,6 +65,8 @@ def describe_values(rule: Parameter) -> str:
         if low and high:
             return f"{article} from {low} to {high}"
         return article + (f", at least {low}" if low else "") + (f", at most {high}" if high else "")
+    if rule.text and rule.form in ("duration", "size", "time", "version"):
+        return rule.text.name
     if rule.text:
         first = "" if rule.text.first == rule.text.alphabet else f", the first of [{rule.text.first}]"
         last = "" if rule.text.last == rule.text.alphabet else f", the last of [{rule.text.last}]"
@@ -80,7 +82,8 @@ def _expected(rule: Parameter) -> str:
 def _number_error(rule: Parameter, value: str) -> str:
     form = r"-?\d{1,19}" if rule.kind == "integer" else r"-?\d{1,19}(\.\d{0,19})?"
     if not re.fullmatch(form, value, re.ASCII):
-        return f"is not {describe_values(rule)}"
+        hint = ": write it without a comma, such as 1500 or 1.5" if "," in value else ""
+        return f"is not {describe_values(rule)}{hint}"
     number = float(value)
     too_small = rule.minimum is not None and number < rule.minimum
     if too_small or rule.maximum is not None and number > rule.maximum:

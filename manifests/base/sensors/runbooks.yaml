@@ -28,7 +28,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "backup-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["parallel"] = "number", ["method"] = "choice", ["server"] = "", ["rate-limit"] = "number", ["lock-timeout"] = "number", ["memory"] = "number"})
     - name: check-cluster
       eventName: check-cluster
       eventSourceName: runbooks
@@ -46,7 +46,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "check-cluster-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["fail-on"] = "choice", ["print-json"] = "boolean"})
     - name: deploy-cluster
       eventName: deploy-cluster
       eventSourceName: runbooks
@@ -56,8 +56,8 @@ spec:
             {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
             {name = "servers", kind = "integer", least = 1, most = 9},
             {name = "routers", kind = "integer", least = 0, most = 9},
-            {name = "version", kind = "text", may_be_empty = true, alphabet = "0-9%.", first = "0-9", last = "0-9", longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
-            {name = "storage", kind = "text", alphabet = "0-9A-Za-z%.", first = "1-9", last = "0-9A-Za-z", longest = 16, pattern = "[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
+            {name = "version", kind = "text", may_be_empty = true, alphabet = "0-9%.", first = "0-9", last = "0-9", form = "version", series = {"9.7"}, longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
+            {name = "storage", kind = "text", alphabet = "0-9A-Za-z%.", first = "1-9", last = "0-9A-Za-z", form = "size", longest = 16, pattern = "[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
             {name = "timeout-seconds", kind = "integer", least = 10, most = 7200},
           }
           local passed
@@ -67,7 +67,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "deploy-cluster-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["servers"] = "number", ["routers"] = "number", ["version"] = "version", ["storage"] = "size", ["timeout-seconds"] = "seconds"})
     - name: failover-drill
       eventName: failover-drill
       eventSourceName: runbooks
@@ -96,7 +96,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "failover-drill-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["fault"] = "choice", ["survivor"] = "choice", ["dry-run"] = "boolean", ["hold-seconds"] = "seconds", ["max-write-downtime-seconds"] = "seconds", ["max-lost-writes"] = "number", ["steady-seconds"] = "seconds", ["settle-seconds"] = "seconds", ["timeout-seconds"] = "seconds", ["write-interval-ms"] = "number", ["writers"] = "number", ["readers"] = "number", ["keep-ledger"] = "boolean"})
     - name: game-day
       eventName: game-day
       eventSourceName: runbooks
@@ -104,7 +104,7 @@ spec:
         script: |
           local rules = {
             {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "drills", kind = "text", alphabet = "a-z%,% %-", first = "a-z", last = "a-z", longest = 400, pattern = "[a-z][a-z, -]*[a-z], at most 400 characters"},
+            {name = "drills", kind = "text", alphabet = "a-z%,% %-", first = "a-z", last = "a-z", form = "drills", longest = 400, pattern = "[a-z][a-z, -]*[a-z], at most 400 characters"},
             {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
             {name = "on-failure", kind = "enum", allowed = {"continue", "stop"}},
             {name = "steady-limit-seconds", kind = "integer", least = 1, most = 3600},
@@ -121,7 +121,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "game-day-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["drills"] = "drills", ["dry-run"] = "boolean", ["on-failure"] = "choice", ["steady-limit-seconds"] = "seconds", ["drill-limit-minutes"] = "minutes", ["min-score"] = "number", ["fail-on-regression"] = "boolean", ["regression-percent"] = "number", ["regression-floor-seconds"] = "seconds"})
     - name: load-sample-data
       eventName: load-sample-data
       eventSourceName: runbooks
@@ -130,7 +130,7 @@ spec:
           local rules = {
             {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
             {name = "rows", kind = "integer", least = 1000, most = 200000000},
-            {name = "schema", kind = "text", alphabet = "A-Za-z0-9%_", first = "A-Za-z", last = "A-Za-z0-9%_", longest = 64, pattern = "[A-Za-z][A-Za-z0-9_]*[A-Za-z0-9_], at most 64 characters"},
+            {name = "schema", kind = "text", alphabet = "A-Za-z0-9%_", first = "A-Za-z", last = "A-Za-z0-9%_", form = "names", longest = 64, pattern = "[A-Za-z][A-Za-z0-9_]*[A-Za-z0-9_], at most 64 characters"},
             {name = "seed", kind = "integer", least = 0, most = 2147483647},
             {name = "parallel", kind = "integer", least = 1, most = 16},
           }
@@ -141,7 +141,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "load-sample-data-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["rows"] = "number", ["schema"] = "names", ["seed"] = "number", ["parallel"] = "number"})
     - name: node-drain-drill
       eventName: node-drain-drill
       eventSourceName: runbooks
@@ -171,7 +171,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "node-drain-drill-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["switchover-first"] = "boolean", ["eviction-seconds"] = "seconds", ["dry-run"] = "boolean", ["hold-seconds"] = "seconds", ["spread-members"] = "boolean", ["max-write-downtime-seconds"] = "seconds", ["max-lost-writes"] = "number", ["steady-seconds"] = "seconds", ["settle-seconds"] = "seconds", ["timeout-seconds"] = "seconds", ["write-interval-ms"] = "number", ["writers"] = "number", ["readers"] = "number", ["keep-ledger"] = "boolean"})
     - name: prune-backups
       eventName: prune-backups
       eventSourceName: runbooks
@@ -188,7 +188,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "prune-backups-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["dry-run"] = "boolean"})
     - name: restore
       eventName: restore
       eventSourceName: runbooks
@@ -199,15 +199,15 @@ spec:
             {name = "backup", kind = "text", required = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
             {name = "from-cluster", kind = "text", may_be_empty = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
             {name = "create", kind = "boolean", allowed = {"true", "false"}},
-            {name = "schemas", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%,%$%-", first = "A-Za-z0-9%_%,%$%-", last = "A-Za-z0-9%_%,%$%-", longest = 2000, pattern = "[A-Za-z0-9_,$-][A-Za-z0-9_,$-]*[A-Za-z0-9_,$-], at most 2000 characters"},
-            {name = "tables", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%,%.%$%-", first = "A-Za-z0-9%_%,%.%$%-", last = "A-Za-z0-9%_%,%.%$%-", longest = 2000, pattern = "[A-Za-z0-9_,.$-][A-Za-z0-9_,.$-]*[A-Za-z0-9_,.$-], at most 2000 characters"},
+            {name = "schemas", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%,%$%-", first = "A-Za-z0-9%_%,%$%-", last = "A-Za-z0-9%_%,%$%-", form = "names", longest = 2000, pattern = "[A-Za-z0-9_,$-][A-Za-z0-9_,$-]*[A-Za-z0-9_,$-], at most 2000 characters"},
+            {name = "tables", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%,%.%$%-", first = "A-Za-z0-9%_%,%.%$%-", last = "A-Za-z0-9%_%,%.%$%-", form = "names", longest = 2000, pattern = "[A-Za-z0-9_,.$-][A-Za-z0-9_,.$-]*[A-Za-z0-9_,.$-], at most 2000 characters"},
             {name = "invisible-key", kind = "boolean", allowed = {"true", "false"}},
             {name = "accept-missing", kind = "boolean", allowed = {"true", "false"}},
             {name = "parallel", kind = "integer", least = 1, most = 32},
             {name = "servers", kind = "integer", least = 1, most = 9},
             {name = "routers", kind = "integer", least = 0, most = 9},
-            {name = "version", kind = "text", may_be_empty = true, alphabet = "0-9%.", first = "0-9", last = "0-9", longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
-            {name = "storage", kind = "text", alphabet = "0-9A-Za-z%.", first = "1-9", last = "0-9A-Za-z", longest = 16, pattern = "[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
+            {name = "version", kind = "text", may_be_empty = true, alphabet = "0-9%.", first = "0-9", last = "0-9", form = "version", series = {"9.7"}, longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
+            {name = "storage", kind = "text", alphabet = "0-9A-Za-z%.", first = "1-9", last = "0-9A-Za-z", form = "size", longest = 16, pattern = "[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
             {name = "timeout-seconds", kind = "integer", least = 10, most = 7200},
           }
           local passed
@@ -217,7 +217,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "restore-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["backup"] = "", ["from-cluster"] = "", ["create"] = "boolean", ["schemas"] = "names", ["tables"] = "names", ["invisible-key"] = "boolean", ["accept-missing"] = "boolean", ["parallel"] = "number", ["servers"] = "number", ["routers"] = "number", ["version"] = "version", ["storage"] = "size", ["timeout-seconds"] = "seconds"})
     - name: rolling-restart
       eventName: rolling-restart
       eventSourceName: runbooks
@@ -226,7 +226,7 @@ spec:
           local rules = {
             {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
             {name = "method", kind = "enum", allowed = {"pod", "server"}},
-            {name = "since", kind = "text", may_be_empty = true, alphabet = "0-9TZ%:%.%+%-", first = "0-9", last = "0-9Z", longest = 35, pattern = "[0-9][0-9TZ:.+-]*[0-9Z], at most 35 characters"},
+            {name = "since", kind = "text", may_be_empty = true, alphabet = "0-9TZ%:%.%+%-", first = "0-9", last = "0-9Z", form = "time", longest = 35, pattern = "[0-9][0-9TZ:.+-]*[0-9Z], at most 35 characters"},
             {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
             {name = "measure", kind = "boolean", allowed = {"true", "false"}},
             {name = "allow-outage", kind = "boolean", allowed = {"false"}},
@@ -239,7 +239,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "rolling-restart-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["method"] = "choice", ["since"] = "time", ["member-timeout-seconds"] = "seconds", ["measure"] = "boolean", ["allow-outage"] = "boolean", ["dry-run"] = "boolean"})
     - name: scale-cluster
       eventName: scale-cluster
       eventSourceName: runbooks
@@ -260,7 +260,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "scale-cluster-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["servers"] = "number", ["routers"] = "number", ["delete-claims"] = "boolean", ["dry-run"] = "boolean", ["timeout-seconds"] = "seconds"})
     - name: set-config
       eventName: set-config
       eventSourceName: runbooks
@@ -279,7 +279,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "set-config-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["member-timeout-seconds"] = "seconds", ["allow-outage"] = "boolean", ["dry-run"] = "boolean"})
     - name: set-topology
       eventName: set-topology
       eventSourceName: runbooks
@@ -289,7 +289,7 @@ spec:
             {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
             {name = "mode", kind = "enum", required = true, allowed = {"multi-primary", "single-primary"}},
             {name = "primary", kind = "text", may_be_empty = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
-            {name = "lifetime", kind = "text", may_be_empty = true, alphabet = "0-9smh", first = "1-9", last = "smh", longest = 12, pattern = "[1-9][0-9smh]*[smh], at most 12 characters"},
+            {name = "lifetime", kind = "text", may_be_empty = true, alphabet = "0-9smhd", first = "1-9", last = "smhd", form = "duration", longest = 12, pattern = "[1-9][0-9smhd]*[smhd], at most 12 characters"},
             {name = "timeout-seconds", kind = "integer", least = 5, most = 3600},
             {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
           }
@@ -300,7 +300,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "set-topology-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["mode"] = "choice", ["primary"] = "", ["lifetime"] = "duration", ["timeout-seconds"] = "seconds", ["dry-run"] = "boolean"})
     - name: switch-primary
       eventName: switch-primary
       eventSourceName: runbooks
@@ -321,7 +321,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "switch-primary-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["to"] = "", ["measure"] = "boolean", ["transaction-seconds"] = "seconds", ["timeout-seconds"] = "seconds", ["dry-run"] = "boolean"})
     - name: upgrade-cluster
       eventName: upgrade-cluster
       eventSourceName: runbooks
@@ -329,7 +329,7 @@ spec:
         script: |
           local rules = {
             {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "version", kind = "text", required = true, alphabet = "0-9%.", first = "0-9", last = "0-9", longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
+            {name = "version", kind = "text", required = true, alphabet = "0-9%.", first = "0-9", last = "0-9", form = "version", series = {"9.7"}, longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
             {name = "make-backup", kind = "boolean", allowed = {"true", "false"}},
             {name = "measure", kind = "boolean", allowed = {"true", "false"}},
             {name = "allow-outage", kind = "boolean", allowed = {"false"}},
@@ -343,7 +343,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "upgrade-cluster-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["version"] = "version", ["make-backup"] = "boolean", ["measure"] = "boolean", ["allow-outage"] = "boolean", ["dry-run"] = "boolean", ["member-timeout-seconds"] = "seconds"})
     - name: verify-backup
       eventName: verify-backup
       eventSourceName: runbooks
@@ -356,8 +356,8 @@ spec:
             {name = "servers", kind = "integer", least = 1, most = 9},
             {name = "queries", kind = "text", may_be_empty = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
             {name = "query-seconds", kind = "integer", least = 1, most = 3600},
-            {name = "max-rto", kind = "text", may_be_empty = true, alphabet = "0-9smhd", first = "0-9", last = "smhd", longest = 12, pattern = "[0-9][0-9smhd]*[smhd], at most 12 characters"},
-            {name = "max-age", kind = "text", may_be_empty = true, alphabet = "0-9smhd", first = "0-9", last = "smhd", longest = 12, pattern = "[0-9][0-9smhd]*[smhd], at most 12 characters"},
+            {name = "max-rto", kind = "text", may_be_empty = true, alphabet = "0-9smhd", first = "0-9", last = "smhd", form = "duration", longest = 12, pattern = "[0-9][0-9smhd]*[smhd], at most 12 characters"},
+            {name = "max-age", kind = "text", may_be_empty = true, alphabet = "0-9smhd", first = "0-9", last = "smhd", form = "duration", longest = 12, pattern = "[0-9][0-9smhd]*[smhd], at most 12 characters"},
             {name = "parallel", kind = "integer", least = 1, most = 32},
             {name = "timeout-seconds", kind = "integer", least = 30, most = 7200},
           }
@@ -368,7 +368,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "verify-backup-" .. tostring(keys[1]) or ""
-          return event
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["backup"] = "", ["mode"] = "choice", ["servers"] = "number", ["queries"] = "", ["query-seconds"] = "seconds", ["max-rto"] = "duration", ["max-age"] = "duration", ["parallel"] = "number", ["timeout-seconds"] = "seconds"})
   template:
     container:
       env:
@@ -384,15 +384,49 @@ spec:
               return "'" .. text .. "'"
             end
 
+            -- As problem() in steps/parameters/spelling.py.
+            local function check_form(rule, value)
+              local number, unit = value:match("^(%d+%.?%d*) *(.*)$")
+              unit = unit or "?"
+              if rule.form == "duration" and value ~= "0" and value:gsub("%d+[smhd]", "") ~= "" then
+                if unit == "" then return "the unit is missing: write " .. ("Ns, Nm, Nh or Nd"):gsub("N", number) end
+                if unit == "M" then return "M could be minutes or months: write m for minutes, or d for days" end
+                return "write numbers with s, m, h or d, such as 90s or 1h30m"
+              elseif rule.form == "size" then
+                if unit:find("^[KMGTPE]i$") or unit:find("^[kMGTPE]$") or unit:find("^[eE]%d+$") then return nil end
+                if #value >= 7 and value:find("^%d+$") then return nil end
+                local letter = unit:upper():match("^([MGTPE])B?$")
+                if letter then return "write " .. ("Ni (powers of 1024) or N (powers of 1000)"):gsub("N", number .. letter) end
+                return "write a number with Mi, Gi or Ti, such as 5Gi"
+              elseif rule.form == "version" and not value:find("^%d+%.%d+%.%d+%.?%d*$") then
+                for _, series in ipairs(rule.series) do
+                  if value == series then return nil end
+                end
+                if value:find("^%d+%.%d+$") then return "name a release of that series: " .. value .. ".N" end
+                return "write three numbers, such as 9.7.4"
+              end
+            end
+
+            local function check_characters(rule, value)
+              if value == "" then return "it is empty" end
+              if #value > rule.longest then return "it is too long" end
+              local character = value:match("[^" .. rule.alphabet .. "][\128-\191]*")
+              if character then return "it cannot contain " .. (character == " " and "a space" or show(character)) end
+              if not value:find("^[" .. rule.first .. "]") then return "it cannot start with " .. show(value:sub(1, 1)) end
+              if not value:find("[" .. rule.last .. "]$") then return "it cannot end with " .. show(value:sub(-1)) end
+            end
+
             local function check_text(rule, value)
               if not rule.alphabet then
                 if #value > 1024 then return "is longer than 1024 characters" end
                 if value:find("{{", 1, true) then return "holds '{{', which Argo would expand" end
                 if value:find("%c") then return "holds a control character" end
-              elseif #value > rule.longest or not value:find("^[" .. rule.first .. "]") or not value:find("[" .. rule.last .. "]$")
-                  or value:find("[^" .. rule.alphabet .. "]") then
-                return show(value) .. " does not match " .. rule.pattern
+                return nil
               end
+              local wrong = #value <= 60 and check_form(rule, value)
+              if wrong then return show(value) .. " is not a " .. rule.form .. ": " .. wrong end
+              wrong = check_characters(rule, value)
+              if wrong then return show(value) .. " does not match " .. rule.pattern .. ": " .. wrong end
             end
 
             local function check_number(rule, value)
@@ -403,7 +437,8 @@ spec:
                 number = #text <= 20 and text:find(form) and tonumber(text) or nil
               end
               if type(number) ~= "number" or (rule.kind == "integer" and number ~= math.floor(number)) then
-                return show(value) .. " is no " .. rule.kind
+                local hint = text:find(",", 1, true) and ": write it without a comma, such as 1500 or 1.5" or ""
+                return show(value) .. " is no " .. rule.kind .. hint
               end
               if number < (rule.least or -9007199254740992) then return text .. " is less than " .. (rule.least or "-2^53") end
               if number > (rule.most or 9007199254740992) then return text .. " is more than " .. (rule.most or "2^53") end
@@ -463,6 +498,103 @@ spec:
             local keys = type(event.header) == "table" and event.header["Idempotency-Key"] or nil
             local reason = check_body(event.body) or (keys ~= nil and check_key(keys) or nil)
             return reason == nil, reason
+        - name: TIPHYS_NORMALIZE
+          value: |
+            -- Gives the values of an event's body their standard spelling, as steps/parameters/spelling.py does. It refuses
+            -- nothing: the filter checks the result.
+            local event, form_of = ...
+
+            local NUMBER = "(%d+%.?%d*)"
+            local SECONDS = {s = 1, m = 60, h = 3600, d = 86400, w = 604800}
+            local TIME_UNITS = "s sec secs second seconds m min mins minute minutes h hr hrs hour hours d day days w week weeks"
+            local forms = {choice = string.lower}
+
+            local function is_one_of(words, text)
+              for word in words:gmatch("%S+") do
+                if word == text then return true end
+              end
+            end
+
+            local function in_largest_unit(seconds)
+              for unit in ("dhms"):gmatch(".") do
+                if seconds % SECONDS[unit] == 0 then return tostring(seconds / SECONDS[unit]) .. unit end
+              end
+            end
+
+            local function list(text)
+              return (text:gsub("[ \t\r\n]*,[ \t\r\n]*", ","):gsub(",$", ""))
+            end
+
+            function forms.boolean(text)
+              if is_one_of("true t yes y on 1", text:lower()) then return "true" end
+              return is_one_of("false f no n off 0", text:lower()) and "false" or text
+            end
+
+            function forms.drills(text)
+              return (text:gsub("%s+", " "):gsub(" ?([:;=]) ?", "%1"))
+            end
+
+            function forms.names(text)
+              return (list(text):gsub("[^.,]+", function(name) return name:match("^`([^`]+)`$") or name end))
+            end
+
+            function forms.duration(text)
+              local part, result = NUMBER .. " *([a-z]+),? *", ""
+              if #text > 60 or text:find("^" .. NUMBER .. " *M$") or text:lower():gsub(part, "") ~= "" then return text end
+              for number, word in text:lower():gmatch(part) do
+                if not is_one_of(TIME_UNITS, word) then return text end
+                local unit = word:sub(1, 1)
+                if number:find("^%d+$") and unit ~= "w" then
+                  result = result .. number .. unit
+                else
+                  local seconds = tonumber(number) * SECONDS[unit]
+                  local whole = math.floor(seconds + 0.5)
+                  if math.abs(seconds - whole) > 1e-6 then return text end
+                  result = result .. in_largest_unit(whole)
+                end
+              end
+              return result
+            end
+
+            function forms.number(text)
+              return (text:gsub("^%+(%d)", "%1"):gsub("^%.(%d)", "0.%1"))
+            end
+
+            for _, name in ipairs({"seconds", "minutes", "hours", "days"}) do
+              local unit = SECONDS[name:sub(1, 1)]
+              forms[name] = function(text)
+                local duration, seconds = forms.duration(text), 0
+                if duration == "" or duration:gsub("%d+[smhd]", "") ~= "" then return forms.number(text) end
+                for number, letter in duration:gmatch("0*(%d+)([smhd])") do seconds = seconds + tonumber(number) * SECONDS[letter] end
+                return seconds % unit == 0 and tostring(seconds / unit) or text
+              end
+            end
+
+            function forms.size(text)
+              local number, unit = text:upper():match("^" .. NUMBER .. " *([KMGTPE])IB?$")
+              if number then return number .. unit .. "i" end
+              number, unit = text:match("^" .. NUMBER .. " *([MGTPgtp])$")
+              return number and number .. unit:upper() or text
+            end
+
+            function forms.time(text)
+              return (text:upper():gsub("^([%d%-]+) +(%d)", "%1T%2"):gsub("UTC$", "Z"):gsub(" +([Z%+%-])", "%1"))
+            end
+
+            function forms.version(text)
+              return text:match("^[vV](%d.*)$") or text
+            end
+
+            for name, value in pairs(type(event.body) == "table" and event.body or {}) do
+              local form = form_of[name]
+              if form and type(value) == "string" and #value <= 4096 then
+                local text = value:match("[^ \t\r\n].*") or ""
+                text = text:match("^.*[^ \t\r\n]") or ""
+                if form ~= "" then text = forms[form](text) end
+                if text ~= "" then event.body[name] = text end
+              end
+            end
+            return event
       resources:
         limits:
           memory: "256Mi"

@@ -24,7 +24,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: settings
-        description: 'Variables to set: name=value, one per line or separated by semicolons, or a part of a my.cnf. name=DEFAULT removes a setting. Empty: find where members or the ConfigMap differ from spec.mycnf, and correct them.'
+        description: 'Variables to set: name=value, one per line or separated by semicolons or commas, or a part of a my.cnf. name=DEFAULT removes a setting. Empty: find where members or the ConfigMap differ from spec.mycnf, and correct them.'
         value: ''
       - name: member-timeout-seconds
         description: 'Seconds that one member may take to restart for a static setting. 0: the grace period of its pod, plus 600 s.'

@@ -135,6 +135,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/goes-back
+          - name: wait
+            description: The lifetime as Argo reads it, such as 1800s.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/wait
           - name: expires
             description: 'When the cluster switches back. Empty: never.'
             globalName: expires
@@ -236,7 +241,7 @@ spec:
             arguments:
               parameters:
                 - name: lifetime
-                  value: '{{workflow.parameters.lifetime}}'
+                  value: '{{steps.set-topology.outputs.parameters.wait}}'
             template: lifetime
             when: '{{steps.set-topology.outputs.parameters.goes-back}} == true'
   volumes:

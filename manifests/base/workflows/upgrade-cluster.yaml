@@ -24,7 +24,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: version
-        description: New MySQL version, such as 9.7.4.
+        description: New MySQL version, such as 9.7.4. 9.7 means 9.7.4, unless a server runs a later 9.7.
       - name: backup-max-age
         description: 'Maximum age of the newest good backup of the whole cluster, such as 24h. 0: no backup is needed.'
         value: "24h"

@@ -13,6 +13,8 @@ from typing import Any
 
 import click
 
+from steps.parameters import spelling
+
 
 class Text(click.ParamType[str]):
     r"""Text of a limited alphabet: an anchored pattern that a regular expression and a Lua pattern both express.
@@ -24,12 +26,19 @@ class Text(click.ParamType[str]):
         first: the same for the first character; the alphabet where None.
         last: the same for the last character; the alphabet where None.
         max_length: in characters.
+        form: which other spellings are understood (:mod:`steps.parameters.spelling`).
     """
 
     def __init__(
-        self, name: str, alphabet: str, max_length: int, first: str | None = None, last: str | None = None
+        self,
+        name: str,
+        alphabet: str,
+        max_length: int,
+        first: str | None = None,
+        last: str | None = None,
+        form: str = "",
     ) -> None:
-        self.name = name
+        self.name, self.form = name, form
         self.alphabet, self.max_length = alphabet, max_length
         self.first, self.last = first or alphabet, last or alphabet
 
@@ -38,16 +47,29 @@ class Text(click.ParamType[str]):
         """The anchored regular expression."""
         return f"^(?=.{{1,{self.max_length}}}$)[{self.first}]([{self.alphabet}]*[{self.last}])?$"
 
+    def problem(self, text: str) -> str:
+        """Return why a normalized text does not fit, naming the character; empty if it fits."""
+        if len(text) > self.max_length and not re.search(f"[^{self.alphabet}]", text):
+            return f"it has {len(text)} characters; at most {self.max_length} characters are allowed"
+        if reason := spelling.problem(self.form, text):
+            return reason
+        if re.fullmatch(self.regex[1:-1], text, re.DOTALL):
+            return ""
+        for verb, part, allowed in (
+            ("contain", text, self.alphabet),
+            ("start with", text[:1], self.first),
+            ("end with", text[-1:], self.last),
+        ):
+            if found := re.search(f"[^{allowed}]", part):
+                character = "a space" if found[0] == " " else repr(found[0])
+                return f"it cannot {verb} {character}, only [{allowed}]"
+        return "it is empty"
+
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Return `value` if it fits the pattern, else fail with the pattern and a cut of what was seen."""
-        text = str(value)
-        if not re.fullmatch(self.regex[1:-1], text, re.DOTALL):
-            self.fail(
-                f"{text[:60]!r} is not {self.name}: at most {self.max_length} characters of [{self.alphabet}], "
-                f"the first of [{self.first}], the last of [{self.last}]",
-                param,
-                ctx,
-            )
+        """Return `value` in its standard spelling, or fail with what is wrong with it."""
+        text = spelling.normalize(self.form, str(value))
+        if reason := self.problem(text):
+            self.fail(f"{text[:60]!r} is not {self.name}: {reason}", param, ctx)
         return text
 
 
@@ -94,6 +116,22 @@ class Parameter:
     minimum: float | None = None
     maximum: float | None = None
     text: Text | None = None
+
+    @property
+    def form(self) -> str:
+        """Which other spellings are understood (:mod:`steps.parameters.spelling`)."""
+        if self.kind == "boolean":
+            return "boolean"
+        if self.enum:
+            return "choice" if all(value == value.lower() for value in self.enum) else ""
+        if self.kind in ("integer", "number"):
+            unit = self.name.rpartition("-")[2]
+            return unit if unit in spelling.NUMBER_UNITS else "number"
+        return self.text.form if self.text else ""
+
+    def normalize(self, value: str) -> str:
+        """Return a value in its standard spelling."""
+        return spelling.normalize(self.form, value)
 
 
 def as_text(value: Any) -> str:

@@ -1,0 +1,125 @@
+"""Turns values as people type them into their standard spelling, and explains those with more than one meaning.
+
+`sensors/normalize.lua` and `sensors/filter.lua` do the same for webhooks; one test holds both to the same table.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import partial
+
+RELEASES = {"9.7": "9.7.4"}
+"""The release that a series of MySQL stands for: the one that the runbooks are tested with."""
+
+NUMBER_UNITS = {"seconds": 1, "minutes": 60, "hours": 3600, "days": 86400}
+"""A number whose parameter's name ends in one of these may be given as a duration."""
+
+_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+_TIME_UNIT = r"s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?"
+_NUMBER = r"[0-9]+\.?[0-9]*"
+_DURATION = r"([0-9]+[smhd])+"
+_SPACE = " \t\r\n"
+_BOOLEANS = dict.fromkeys(("true", "t", "yes", "y", "on", "1"), "true")
+_BOOLEANS |= dict.fromkeys(("false", "f", "no", "n", "off", "0"), "false")
+
+
+def normalize(form: str, value: str) -> str:
+    """Return the standard spelling of a value of some form; the empty form only drops spaces at the ends.
+
+    What is not understood stays for the checks to refuse. No value becomes empty, which often means "everything".
+    """
+    return _FORMS[form](value.strip(_SPACE)) or value
+
+
+def problem(form: str, value: str) -> str:
+    """Return what is wrong with a normalized duration, size or version, and what to write; empty if nothing is."""
+    if form == "duration" and value != "0" and not re.fullmatch(_DURATION, value):
+        if re.fullmatch(_NUMBER, value):
+            return f"the unit is missing: write {value}s, {value}m, {value}h or {value}d"
+        if re.fullmatch(f"{_NUMBER} *M", value):
+            return "M could be minutes or months: write m for minutes, or d for days"
+        return "write numbers with s, m, h or d, such as 90s or 1h30m"
+    if form == "size" and not re.fullmatch(f"{_NUMBER}([KMGTPE]i|[kMGTPE]|[eE][0-9]+)|[0-9]{{7,}}", value):
+        if found := re.fullmatch(f"({_NUMBER}) *([MGTPE])B?", value.upper()):
+            size = found[1] + found[2]
+            return f"write {size}i (powers of 1024) or {size} (powers of 1000)"
+        return "write a number with Mi, Gi or Ti, such as 5Gi"
+    if form == "version" and value not in RELEASES and not re.fullmatch(r"[0-9]+(\.[0-9]+){2,3}", value):
+        if re.fullmatch(r"[0-9]+\.[0-9]+", value):
+            return f"name a release of that series: {value}.N"
+        return "write three numbers, such as 9.7.4"
+    return ""
+
+
+def duration_seconds(text: str) -> int | None:
+    """Return the seconds of a normalized duration such as 1h30m; None if it is not one."""
+    if not re.fullmatch(_DURATION, text):
+        return None
+    return sum(int(number) * _SECONDS[unit] for number, unit in re.findall(r"([0-9]+)([smhd])", text))
+
+
+def _duration(text: str) -> str:
+    part = f"({_NUMBER}) *([a-z]+),? *"
+    if len(text) > 60 or re.fullmatch(f"{_NUMBER} *M", text) or re.sub(part, "", text.lower()):
+        return text
+    result = ""
+    for number, word in re.findall(part, text.lower()):
+        if not re.fullmatch(_TIME_UNIT, word):
+            return text
+        if number.isdecimal() and word[0] != "w":
+            result += number + word[0]
+            continue
+        seconds = float(number) * _SECONDS[word[0]]
+        if abs(seconds - round(seconds)) > 1e-6:
+            return text
+        unit = next(unit for unit in "dhms" if round(seconds) % _SECONDS[unit] == 0)
+        result += f"{round(seconds) // _SECONDS[unit]}{unit}"
+    return result
+
+
+def _number(text: str) -> str:
+    return re.sub(r"^\.(?=[0-9])", "0.", re.sub(r"^\+(?=[0-9])", "", text))
+
+
+def _number_of(unit: int, text: str) -> str:
+    seconds = duration_seconds(_duration(text))
+    return _number(text) if seconds is None or seconds % unit else str(seconds // unit)
+
+
+def _size(text: str) -> str:
+    if found := re.fullmatch(f"({_NUMBER}) *([KMGTPE])IB?", text.upper()):
+        return f"{found[1]}{found[2]}i"
+    found = re.fullmatch(f"({_NUMBER}) *([MGTPgtp])", text)  # to Kubernetes, m is a thousandth
+    return found[1] + found[2].upper() if found else text
+
+
+def _time(text: str) -> str:
+    text = re.sub(r"^([0-9-]+) +([0-9])", r"\1T\2", text.upper())
+    return re.sub(r" +([Z+-])", r"\1", re.sub(r"UTC$", "Z", text))
+
+
+def _list(text: str) -> str:
+    return re.sub(f"(`[^`]*`)|[{_SPACE}]*,[{_SPACE}]*", lambda found: found[1] or ",", text).removesuffix(",")
+
+
+def _names(text: str) -> str:
+    return re.sub(r"[^.,]+", lambda found: re.sub(r"^`([^`]+)`\Z", r"\1", found[0]), _list(text))
+
+
+_FORMS: dict[str, Callable[[str], str]] = {
+    "": str,
+    "boolean": lambda text: _BOOLEANS.get(text.lower(), text),
+    "choice": str.lower,
+    "choices": lambda text: _list(text).lower(),
+    "drills": lambda text: re.sub(r" ?([:;=]) ?", r"\1", " ".join(text.split())),
+    "duration": _duration,
+    "names": _names,
+    "number": _number,
+    "patterns": _list,
+    "settings": lambda text: re.sub(r"[\r\n]+", ";", text.removeprefix("[mysqld]").lstrip()),
+    "size": _size,
+    "time": _time,
+    "version": lambda text: re.sub(r"^[vV](?=[0-9])", "", text),
+    **{name: partial(_number_of, unit) for name, unit in NUMBER_UNITS.items()},
+}

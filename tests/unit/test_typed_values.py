@@ -1,0 +1,133 @@
+"""Values as people type them mean the same to the CLI, the webhook and the step, which gets them from Argo's form."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+import click
+import pytest
+
+from eventsources.triggerable import Runbook
+from sensors.runbooks import sensor
+from steps.cli import main
+from steps.errors import BadParameters
+from steps.mysql.innodbcluster import ClusterRequest, compare, my_cnf, new_cluster, release_of
+from steps.parameters import as_text, describe
+from steps.set_config.settings import parse
+from tiphys.local.events.triggers import EventRefused, trigger_workflows
+from tiphys.runs.arguments import errors_by_rules
+
+TAKEN = {
+    "restore schemas": {" shop , crm,": "shop,crm", "`shop`, `a-b`": "shop,a-b"},
+    "restore tables": {"`shop`.`orders`,\ncrm.`Lead`": "shop.orders,crm.Lead"},
+    "restore backup": {"latest\n": "latest"},
+    "load-sample-data schema": {"`shop`": "shop"},
+    "check-upgrade backup-max-age": {"24H": "24h", "1 day": "1d", "2 Weeks": "14d", "1.1h": "66m", "0": "0"},
+    "set-topology lifetime": {"1 hour, 30 min": "1h30m", "1H30M": "1h30m", "1 day": "1d"},
+    "set-topology mode": {" Multi-Primary": "multi-primary"},
+    "set-config dry-run": {"True": "true", "yes ": "true", "OFF": "false"},
+    "set-config member-timeout-seconds": {"5 min": "300", "90s": "90", "1h08m": "4080", " +7 ": "7"},
+    "deploy-cluster storage": {"5 GiB": "5Gi", "1.5ti": "1.5Ti", "5g": "5G", "5e9": "5e9", "5000000000": "5000000000"},
+    "deploy-cluster version": {"v9.7.4 ": "9.7.4", "9.7": "9.7"},
+    "rolling-restart since": {"2026-11-21 19:30 utc": "2026-11-21T19:30Z"},
+    "game-day-run drills": {"crash,\n freeze: hold-seconds = 5": "crash, freeze:hold-seconds=5"},
+}
+NOT_FOR_WEBHOOKS = {
+    "backup include": {"shop, `a.b`.* ": "shop,`a.b`.*"},
+    "check-upgrade accept": {"Operator, drift": "operator,drift"},
+    "deploy-cluster mycnf": {"[mysqld]\na=1\nb=2\n": "a=1;b=2"},
+}
+REFUSED = {
+    "restore schemas": {"shop crm": "a space", " ": "a space", "a;b": "';'", "`a,b`": "'`'", "café": "'é'"},
+    "deploy-cluster storage": {"5GB": "5Gi (powers of 1024) or 5G ", "500m": "500Mi", "5": "5Gi", "5Gx": "5Gi"},
+    "deploy-cluster version": {"8.4": "8.4.N", "latest": "three numbers", "9..7": "three numbers"},
+    "deploy-cluster cluster": {"my_db": "'_'", "1a": "start with '1'", "a-": "end with '-'"},
+    "set-topology lifetime": {"24": "24h", "1M": "months", "1 month": "1h30m", "1,5h": "1h30m", "5ms": "1h30m"},
+}
+
+
+def cases(table: dict[str, dict[str, str]]) -> pytest.MarkDecorator:
+    rows = [(where, *pair) for where, values in table.items() for pair in values.items()]
+    return pytest.mark.parametrize(("where", "typed", "expected"), rows)
+
+
+def option(where: str) -> Any:
+    step, name = where.split()
+    command = main.get_command(click.Context(main), step)
+    return next(param for param in command.params if f"--{name}" in param.opts)
+
+
+def by_step(where: str, typed: str) -> str:
+    return as_text(option(where).type_cast_value(click.Context(main), typed))
+
+
+def by_cli(where: str, typed: str) -> str:
+    rule = describe(option(where))
+    values = {rule.name: typed}
+    if errors := errors_by_rules({"metadata": {"name": "r"}}, values, {rule.name: rule}):
+        raise click.BadParameter(errors[0])
+    return values[rule.name]
+
+
+def by_webhook(where: str, typed: str) -> str:
+    rule = describe(option(where))
+    made = sensor([Runbook("r", (rule,))])
+    made["metadata"]["namespace"] = "tiphys"
+    try:
+        (fired,) = trigger_workflows([made], "runbooks", "r", {"header": {}, "body": {rule.name: typed}})
+    except EventRefused as error:
+        raise click.BadParameter(error.reason) from error
+    return str(fired.workflow["spec"]["arguments"]["parameters"][0]["value"])
+
+
+@cases(TAKEN)
+def test_one_meaning_is_taken_everywhere(where: str, typed: str, expected: str) -> None:
+    for read in (by_step, by_cli, by_webhook):
+        assert read(where, typed) == read(where, expected) == expected
+
+
+@cases(NOT_FOR_WEBHOOKS)
+def test_one_meaning_is_taken_from_people(where: str, typed: str, expected: str) -> None:
+    assert by_step(where, typed) == by_cli(where, typed) == expected
+
+
+@cases(REFUSED)
+def test_a_refusal_names_the_character_or_what_to_write(where: str, typed: str, expected: str) -> None:
+    for read in (by_step, by_cli, by_webhook):
+        with pytest.raises(click.BadParameter, match=re.escape(expected)):
+            read(where, typed)
+
+
+def test_no_step_runs_under_a_mutex_of_another_name() -> None:
+    assert by_cli("backup cluster", "demo ") == by_webhook("backup cluster", "demo ") == "demo"
+    with pytest.raises(click.BadParameter, match="space"):
+        by_step("backup cluster", "demo ")
+
+
+@pytest.mark.parametrize(
+    ("typed", "expected"),
+    [
+        ("a=300, b = 60,", {"a": "300", "b": "60"}),
+        ("sql_mode=ANSI, TRADITIONAL,b=2 GB", {"sql_mode": "ANSI,TRADITIONAL", "b": "2G"}),
+        ("a=, optimizer_switch=default, mrr=off", {"a": "", "optimizer_switch": "default,mrr=off"}),
+        ("a='x, c=1', b=2", {"a": "x, c=1", "b": "2"}),
+        ("a=1 # not, b=2", {"a": "1"}),
+    ],
+)
+def test_commas_separate_settings_but_not_their_values(typed: str, expected: dict[str, str]) -> None:
+    assert {one.name: one.written for one in parse(typed)} == expected
+
+
+def test_a_setting_after_a_comma_is_checked_like_any_other() -> None:
+    assert my_cnf("a=1, b=2") == "[mysqld]\na=1\nb=2\n"
+    with pytest.raises(BadParameters, match="server_id"):
+        my_cnf("a=1, server_id=2")
+
+
+def test_a_series_is_its_tested_release_and_never_a_downgrade() -> None:
+    series = ClusterRequest(1, 1, "9.7")
+    assert new_cluster("a", series)["spec"]["version"] == release_of("9.7", "9.7.1", "8.4.9") == "9.7.4"
+    assert release_of("9.7", "9.7.10-commercial") == "9.7.10"
+    assert release_of("9.7.1", "9.7.10") == "9.7.1"
+    assert not compare(new_cluster("a", ClusterRequest(1, 1, "9.7.1")), series).refusals
