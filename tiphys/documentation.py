@@ -16,10 +16,9 @@ _HEAD = """\
 <!-- Rendered by `tiphys render` from the templates; change those, not this page. -->
 # Runbooks and their parameters
 
-Start one with `tiphys submit NAME -p parameter=value --wait`, from the Argo UI, or by a POST of a JSON object with
-these names to `/NAME` of the webhook, where those marked so cannot be set. A parameter without a default has to be
-given. Runs on the same cluster wait for each other. Where there is a `dry-run`, it tells the plan, and fails where the
-run itself would be refused, with the same message and exit code.
+Start a runbook with `tiphys submit NAME -p parameter=value --wait`, from the Argo UI, or through the
+[webhook](webhook.md). Parameters without a default are required. See [safety](safety.md) for dry runs and locks, and
+[reports](reports.md) for verdicts and exit codes.
 """
 
 _LOG = """\

@@ -1,8 +1,39 @@
-"""The docs page says what the templates say."""
+"""The reference matches the templates, and the links, commands and parameters in the docs exist."""
 
+import re
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
+import click
+import pytest
+import yaml
+
+from tiphys.cli import cli
 from tiphys.documentation import runbooks_page
+
+PROJECT = Path(__file__).parents[2]
+FOLDERS = (
+    "bench",
+    "docs",
+    "eventsources",
+    "examples",
+    "images",
+    "manifests",
+    "sensors",
+    "steps",
+    "tiphys",
+    "workflows",
+)
+FILES = sorted(
+    path
+    for path in [*PROJECT.iterdir(), *(path for folder in FOLDERS for path in (PROJECT / folder).rglob("*"))]
+    if path.suffix in {".md", ".py", ".yaml", ".toml", ".json"} or path.name in {"Makefile", "Dockerfile"}
+)
+every_page = pytest.mark.parametrize(
+    "page", [path for path in FILES if path.suffix == ".md"], ids=lambda path: str(path.relative_to(PROJECT))
+)
 
 
 def template(name: str, **spec: Any) -> dict[str, Any]:
@@ -60,3 +91,71 @@ def test_the_page_has_the_whole_description_and_not_the_line_of_argo_s_list() ->
 
 def test_every_log_event_is_listed_with_its_level() -> None:
     assert "| `step-failed` | error | The step ended without success; " in runbooks_page([])
+
+
+def exists(link: str, origin: Path) -> bool:
+    """Return whether the file and the heading of a link in the file `origin` exist."""
+    name, _, anchor = link.partition("#")
+    target = origin.parent / name if name else origin
+    if not anchor or not target.exists():
+        return target.exists()
+    headings = re.findall(r"^#+ (.+)", target.read_text(), re.MULTILINE)
+    return anchor in {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+
+
+def commands(page: Path, program: str) -> Iterator[list[str]]:
+    """Yield the arguments of each call of `program` in code blocks, inline code and command substitutions."""
+    text = page.read_text().replace("\\\n", " ")
+    for pattern in (rf"^ *(?:\$ )?{program} (.+)", rf"`{program}\s([^`]+)`", rf"\$\({program} ([^)]+)\)"):
+        for line in re.findall(pattern, text, re.MULTILINE):
+            yield shlex.split(re.split(r" (?:&&|\|) ", line)[0], comments=True)
+
+
+@every_page
+def test_links_lead_to_a_file_and_heading(page: Path) -> None:
+    links = re.findall(r"\]\((?!https?:)([^)\s]+)\)", page.read_text())
+    assert [link for link in links if not exists(link, page)] == []
+
+
+def test_pages_named_in_source_exist() -> None:
+    named = [(path, link) for path in FILES for link in re.findall(r"docs/[\w-]+\.md(?:#[\w-]+)?", path.read_text())]
+    assert named
+    assert [(path, link) for path, link in named if not exists(link, PROJECT / "README.md")] == []
+
+
+def test_the_readme_lists_every_page() -> None:
+    readme = (PROJECT / "README.md").read_text()
+    assert [page.name for page in (PROJECT / "docs").glob("*.md") if f"(docs/{page.name})" not in readme] == []
+
+
+@every_page
+def test_commands_and_their_options_exist(page: Path) -> None:
+    for words in commands(page, "tiphys"):
+        command: click.Command | None = cli
+        rest = list(words)
+        while isinstance(command, click.Group) and rest and not rest[0].startswith("-"):
+            command = command.get_command(click.Context(command), rest.pop(0))
+        assert command, words
+        options = command.get_params(click.Context(command))
+        known = {name for option in options for name in option.opts + option.secondary_opts}
+        assert {word.partition("=")[0] for word in rest if word.startswith("-")} <= known, words
+
+
+@every_page
+def test_make_targets_exist(page: Path) -> None:
+    targets = re.findall(r"^([\w-]+):", (PROJECT / "Makefile").read_text(), re.MULTILINE)
+    assert [words for words in commands(page, "make") if words[0] not in targets] == []
+
+
+@every_page
+def test_examples_give_the_parameters_that_their_runbook_takes(page: Path) -> None:
+    for words in commands(page, "tiphys"):
+        if words[0] not in {"submit", "trigger"} or len(words) < 2 or not words[1][0].islower():
+            continue
+        manifest = (PROJECT / "manifests" / "base" / "workflows" / f"{words[1]}.yaml").read_text()
+        arguments = yaml.load(manifest, yaml.CSafeLoader)["spec"].get("arguments", {})
+        known = {parameter["name"]: parameter for parameter in arguments.get("parameters", [])}
+        given = dict(words[index + 1].split("=", 1) for index, word in enumerate(words) if word == "-p")
+        required = {name for name, parameter in known.items() if "value" not in parameter}
+        assert required <= given.keys() <= known.keys(), words
+        assert all(value in known[name].get("enum", [value]) for name, value in given.items()), words
