@@ -55,14 +55,14 @@ WITHHELD: dict[str, frozenset[str]] = {
     "restore": frozenset({"replace", "mycnf", "environment", "drills", "backups"}),
     # Sets a guard aside.
     "scale-cluster": frozenset({"allow-outage"}),
-    "rolling-restart": APPLICATION,
+    "rolling-restart": APPLICATION | {"allow-outage"},
     # As deploy-cluster's mycnf. A caller may have mended what differs from what the cluster's owner has written.
-    "set-config": frozenset({"settings"}),
+    "set-config": frozenset({"settings", "allow-outage"}),
     # That an application's writes will be refused is for people to accept.
     "set-topology": frozenset({"accept"}),
     "switch-primary": APPLICATION,
     # What has no way back (another series, a downgrade), or goes without a backup, is for people to accept.
-    "upgrade-cluster": frozenset({"accept", "backup-max-age"}),
+    "upgrade-cluster": frozenset({"accept", "backup-max-age", "allow-outage"}),
 }
 """Parameters that no webhook may set, by template: they keep their defaults there. A person may set them."""
 

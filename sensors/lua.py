@@ -70,8 +70,6 @@ def _rule(parameter: Parameter) -> dict[str, object]:
         rule["may_be_empty"] = True
     if parameter.enum:
         rule["allowed"] = parameter.enum
-    if parameter.name == "allow-outage":  # only a person may take a database down
-        rule["allowed"] = ("false",)
     if parameter.minimum is not None:
         rule["least"] = parameter.minimum
     if parameter.maximum is not None:

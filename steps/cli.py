@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from steps.parameters import Parameter
 
 COMMANDS: dict[str, tuple[str, str]] = {
+    "archive-binlogs": ("steps.archive_binlogs.step:archive_binlogs", "Copy every transaction of a cluster to S3."),
     "backup": ("steps.backup.step:backup", "Copy a cluster to S3, as of one moment."),
     "check-all-clusters": (
         "steps.check_cluster.step:check_all_clusters",

@@ -51,9 +51,9 @@ def outputs_folder() -> Path:
     return folder
 
 
-def parameter(help: str, *, is_global: bool = False) -> Any:
+def parameter(help: str, *, is_global: bool = False, default: Any = dataclasses.MISSING) -> Any:
     """Declare an output parameter; a global one is readable in ``status.outputs.parameters`` of the workflow."""
-    return dataclasses.field(metadata={"help": help, "global": is_global})
+    return dataclasses.field(default=default, metadata={"help": help, "global": is_global})
 
 
 def artifact(help: str, file: str) -> Any:

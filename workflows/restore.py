@@ -19,6 +19,8 @@ Nothing is overwritten: if a table exists, the restore is refused. With `replace
 schemas named `SCHEMA__before_ID`, and moved back if the restore fails. All files and row counts are checked. If a
 restore is interrupted, run it again to continue.
 
+With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
+
 It can also read dumps of MySQL Shell and of Oracle's operator (MySQLBackup) in a folder below `backups/`.
 """
 
@@ -34,7 +36,10 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=grouped(
             workflow_parameters([restore, find_backup, deploy_cluster]),
-            {"New cluster": [each.name for each in deploy_cluster.parameters if each.name != "cluster"]},
+            {
+                "Point in time": ["until", "until-gtid", "before-gtid", "skip-gtid"],
+                "New cluster": [each.name for each in deploy_cluster.parameters if each.name != "cluster"],
+            },
         ),
     ) as template:
         finding = container(find_backup, s3=True, backup_key=True)

@@ -14,6 +14,7 @@ resources:
   - eventsources/runbooks.yaml
   - sensors/calendar.yaml
   - sensors/runbooks.yaml
+  - workflows/archive-binlogs.yaml
   - workflows/backup.yaml
   - workflows/check-all-clusters.yaml
   - workflows/check-cluster.yaml

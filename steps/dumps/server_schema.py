@@ -34,8 +34,9 @@ SYSTEM_USERS = (
     "mysqlmetrics",
     "mysqlrouter",
     "localroot",
+    "tiphys_binlogs",
 )
-"""Accounts of the server and the operator: every cluster has its own."""
+"""Accounts of the server, the operator and this program: every cluster has its own."""
 
 TABLES_PER_QUERY = 200
 """Tables that one query of information_schema describes: a schema may have tens of thousands."""

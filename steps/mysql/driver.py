@@ -8,6 +8,7 @@ whose clients all connect again at the moment of a failover would measure that.
 from __future__ import annotations
 
 import functools
+import socket
 import ssl
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
@@ -110,6 +111,18 @@ class Connection(MySQLConnection):
         self.unread_result = False
         if packet[:1] == b"\xff":
             raise get_exception(b"\0\0\0\0" + packet)
+
+    @property
+    def local_address(self) -> str:
+        """This end's IP address: in a pod, the one at which the server can reach it."""
+        assert self._socket is not None and self._socket.sock is not None
+        return str(self._socket.sock.getsockname()[0])
+
+    def send_command(self, command: int, argument: bytes) -> socket.socket:
+        """Send a command that the driver does not know; the caller reads the answer from the socket returned."""
+        self._send_cmd(command, argument, expect_response=False)
+        assert self._socket is not None and self._socket.sock is not None
+        return self._socket.sock
 
     def _cut(self) -> None:
         if self._socket is not None:

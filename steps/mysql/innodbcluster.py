@@ -15,8 +15,10 @@ from steps.parameters.spelling import RELEASES
 
 DRILLS_LABEL, ENVIRONMENT_LABEL = "tiphys.dev/drills", "tiphys.dev/environment"
 BACKUPS_LABEL = "tiphys.dev/backups"
-GAME_DAY_LABEL = "tiphys.dev/game-day"
 """Value on: schedules back the cluster up, verify its backups and prune them."""
+BINLOGS_LABEL = "tiphys.dev/binlogs"
+"""Value on: every transaction is archived, for point-in-time recovery."""
+GAME_DAY_LABEL = "tiphys.dev/game-day"
 
 SCRATCH_LABEL = "tiphys.dev/scratch"
 """On a cluster that a workflow made for itself and removes again: that workflow's name."""

@@ -15,6 +15,8 @@ from steps.mysql.innodbcluster import VERSION, release_of, version_for
 from steps.mysql.topology import read_topology
 from steps.restore import request
 from steps.restore.load import check_empty, check_tables, is_older
+from steps.restore.recovery import begun_backup
+from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
 from steps.s3.bucket import Bucket
 
@@ -40,6 +42,7 @@ class FindBackupOutputs:
     default=None,
     help="MySQL version. Empty: the version of the server that was backed up.",
 )
+@recovery_options
 def find_backup(
     namespace: str,
     cluster: str,
@@ -49,6 +52,10 @@ def find_backup(
     tables: str | None,
     invisible_key: bool,
     version: str | None,
+    until: str | None = None,
+    until_gtid: str | None = None,
+    before_gtid: str | None = None,
+    skip_gtid: str | None = None,
 ) -> FindBackupOutputs:
     """Find the backup, and read its description as restore does; changes nothing.
 
@@ -57,16 +64,19 @@ def find_backup(
     servers and Routers to it.
     """
     request.check_options(backup, from_cluster)
+    moment = parse_target(until, until_gtid, before_gtid, skip_gtid, partial=bool(schemas or tables))
     kube = client.connect(namespace)
-    bucket = Bucket.from_environment(connections=8)
+    bucket = Bucket.from_environment(connections=16)
     try:
+        if moment:
+            backup = find_plan(bucket, backup, from_cluster or cluster, namespace, moment).backup.name
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
         )
         plan = read_plan(found.source, found.schemas, found.tables)
         check_tables(plan.tables, invisible_key)
         if kube.find("innodbclusters", cluster) is not None:
-            _check_cluster_is_empty(kube, cluster, plan, invisible_key)
+            _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(moment))
             chosen = version or ""  # deploy-cluster leaves it at the version that it has
         else:
             chosen = _version(plan, version)
@@ -94,10 +104,15 @@ def _version(plan: RestorePlan, asked: str | None) -> str:
     return asked or version_for(plan.instance.server_version)
 
 
-def _check_cluster_is_empty(kube: Kube, cluster: str, plan: RestorePlan, invisible_key: bool) -> None:
+def _check_cluster_is_empty(
+    kube: Kube, cluster: str, plan: RestorePlan, invisible_key: bool, *, recovery: bool
+) -> None:
     """Refuse a cluster that has something; one without a primary is being made, which deploy-cluster waits for."""
     credentials = root_credentials(kube, kube.cluster(cluster))
     primary = read_topology(kube, cluster, credentials=credentials).primary
     if primary is not None and primary.address:
-        with Target(primary.address, credentials).session() as connection:
+        target = Target(primary.address, credentials)
+        if recovery and begun_backup(target):
+            return
+        with target.session() as connection:
             check_empty(connection, plan, invisible_key)

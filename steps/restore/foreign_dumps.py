@@ -94,11 +94,12 @@ def find_foreign(kube: Kube, bucket: Bucket, backup: str) -> S3Source:
     return ForeignSource(reached, prefix)
 
 
-def log_disabled_events(connection: Any) -> list[str]:
+def log_disabled_events(connection: Any, why: str = "the dump is of a secondary") -> list[str]:
     """Name the events that a dump of a secondary brought back switched off; the dump does not tell which were on.
 
     Args:
         connection: to the primary that was restored into.
+        why: they are switched off, for the log.
     """
     rows = query(
         connection,
@@ -107,7 +108,7 @@ def log_disabled_events(connection: Any) -> list[str]:
     )
     events = [str(row[0]) for row in rows]
     if events:
-        log("events-disabled", events=events, why="the dump is of a secondary", next="ALTER EVENT ... ENABLE")
+        log("events-disabled", events=events, why=why, next="ALTER EVENT ... ENABLE")
     return events
 
 

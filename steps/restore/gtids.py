@@ -8,13 +8,13 @@ transaction: it goes to every member through the group, as it does by hand when 
 
 from __future__ import annotations
 
-import re
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from steps.errors import StepError
+from steps.binlogs.values import parse_gtids
+from steps.errors import BadParameters, StepError
 from steps.log import log
 from steps.mysql.connection import query
 from steps.restore.rows import Target
@@ -28,9 +28,6 @@ BATCH_SIZE = 500
 CONNECTIONS = 16
 """Each commit waits for the disks of the members; commits of several connections wait together."""
 
-_TAG = re.compile(r"[a-z_][a-z0-9_]{0,31}", re.IGNORECASE)
-_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
-
 
 def intervals(gtid_set: str) -> list[tuple[str, int, int]]:
     """Return the intervals of a GTID set: ``uuid`` or ``uuid:tag``, first and last number.
@@ -38,24 +35,11 @@ def intervals(gtid_set: str) -> list[tuple[str, int, int]]:
     Raises:
         StepError: it is no GTID set.
     """
-    found: list[tuple[str, int, int]] = []
-    for part in "".join(gtid_set.split()).split(","):
-        source, *pieces = part.split(":")
-        if not part:
-            continue
-        try:
-            if not _UUID.fullmatch(source):
-                raise ValueError(source)
-            origin = source
-            for piece in pieces:
-                if _TAG.fullmatch(piece):
-                    origin = f"{source}:{piece}"
-                    continue
-                first, _, last = piece.partition("-")
-                found.append((origin, int(first), int(last or first)))
-        except ValueError as error:
-            raise StepError(f"{gtid_set!r:.200} is no GTID set: {error}. The backup's @.json is damaged.") from None
-    return found
+    try:
+        parts = parse_gtids("gtidExecuted", "".join(gtid_set.split())).parts
+    except BadParameters:
+        raise StepError(f"{gtid_set!r:.200} is no GTID set. The backup's @.json is damaged.") from None
+    return [(source, first, last) for source, ranges in parts.items() for first, last in ranges]
 
 
 def take_over(target: Target, gtid_set: str, most: int = MAX_TRANSACTIONS) -> str:

@@ -58,6 +58,16 @@ class RestoreOutputs:
     )
     verdict: str = parameter("complete, or incomplete if the server refused some objects.", is_global=True)
     missing_objects: str = parameter("Objects that are missing or incomplete, separated by commas.", is_global=True)
+    transactions: int = parameter("Transactions replayed from the binlog archive.", is_global=True, default=0)
+    last_gtid: str = parameter("The last of them.", is_global=True, default="")
+    last_committed: str = parameter("When that was committed.", is_global=True, default="")
+    next_gtid: str = parameter("The first archived transaction after the target.", is_global=True, default="")
+    next_committed: str = parameter("When that was committed.", is_global=True, default="")
+    disabled_events: str = parameter(
+        "Events that were created or altered after the backup: enable them with ALTER EVENT.",
+        is_global=True,
+        default="",
+    )
 
 
 def restore_from(

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import replace as replaced
+from functools import partial
 
 import click
 
@@ -21,8 +23,11 @@ from steps.mysql.topology import read_topology
 from steps.restore import request
 from steps.restore.foreign_dumps import log_disabled_events
 from steps.restore.load import RestoreOutputs, restore_from
+from steps.restore.recovery import begun_backup, recover
+from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
 from steps.s3.bucket import Bucket
+from steps.termination import fail_on_sigterm
 
 __all__ = ["RestoreOutputs", "restore", "restore_from", "wait_for_primary"]
 
@@ -59,6 +64,7 @@ PRIMARY_SECONDS = 120.0
     help="Succeed even if the server refuses some objects of the backup. They are listed in any case.",
 )
 @option("--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that load rows.")
+@recovery_options
 def restore(
     namespace: str,
     cluster: str,
@@ -71,62 +77,89 @@ def restore(
     invisible_key: bool,
     accept_missing: bool,
     parallel: int,
+    until: str | None = None,
+    until_gtid: str | None = None,
+    before_gtid: str | None = None,
+    skip_gtid: str | None = None,
 ) -> RestoreOutputs:
     """Restore a backup from S3 into a cluster: all of it, or chosen schemas and tables.
 
     Rows are streamed to the primary over several connections and checked on their way. A restore that broke off goes
     on where it stopped; nothing is loaded twice, and nothing is overwritten: what is replaced is moved aside. Ends
     when every ONLINE member has applied all of it. What the server does not take is named, and the rest is restored.
+    With until or a GTID, the binlog archive is replayed on top of the backup.
     """
     request.check_options(backup, from_cluster)
+    moment = parse_target(until, until_gtid, before_gtid, skip_gtid, partial=bool(schemas or tables or replace))
     kube = client.connect(namespace)
-    bucket = Bucket.from_environment(connections=parallel + 8)
-    found = request.resolve(
-        kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
-    )
+    bucket = Bucket.from_environment(connections=parallel + 16)
+    workflow = os.environ.get("TIPHYS_WORKFLOW", "")
+    if moment:
+        if backup == "latest":
+            backup = begun_backup(_primary(kube, cluster)) or backup
+        plan = find_plan(bucket, backup, from_cluster or cluster, namespace, moment)
+        work = partial(recover, plan=plan, workflow=workflow, invisible_key=invisible_key, parallel=parallel)
+        with fail_on_sigterm(), read_lease(bucket, plan.backup.name, workflow):
+            done = _on_primary(kube, cluster, work)
+    else:
+        found = request.resolve(
+            kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
+        )
+        work = partial(
+            restore_from,
+            found.source,
+            name=found.name,
+            only=found.schemas,
+            tables=found.tables,
+            replace=replace,
+            must_be_empty=create,
+            take_gtids=True,
+            invisible_key=invisible_key,
+            parallel=parallel,
+            workflow=workflow,
+            accept_missing=accept_missing,
+        )
+        # Nothing of ours removes what lies elsewhere, and other folders get no marks.
+        with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():
+            done = _on_primary(kube, cluster, work, foreign=not found.ours)
+    if done.verdict == "incomplete" and not accept_missing:
+        raise Incomplete(
+            f"{cluster} has the backup but for this: {done.missing_objects}. The log tells the server's "
+            "reason for each. Make them by hand, or set accept-missing=true where they are not needed.",
+            done,
+        )
+    return done
+
+
+def _primary(kube: Kube, cluster: str) -> Target:
     credentials = root_credentials(kube, kube.cluster(cluster))
-    # Nothing of ours removes what lies elsewhere, and other folders get no marks.
-    with read_lease(bucket, found.name, os.environ.get("TIPHYS_WORKFLOW", "")) if found.ours else nullcontext():
-        for left in reversed(range(ATTEMPTS)):
-            primary = wait_for_primary(kube, cluster, credentials)
-            members = read_topology(kube, cluster, credentials=credentials).members
-            others = tuple(each.address for each in members if each.address and each.address != primary)
-            target = Target(primary, credentials, others=others)
-            try:
-                done = restore_from(
-                    found.source,
-                    target,
-                    name=found.name,
-                    only=found.schemas,
-                    tables=found.tables,
-                    replace=replace,
-                    must_be_empty=create,
-                    take_gtids=True,
-                    invisible_key=invisible_key,
-                    parallel=parallel,
-                    workflow=os.environ.get("TIPHYS_WORKFLOW", ""),
-                    accept_missing=accept_missing,
-                )
-                with target.session() as connection:
-                    if not found.ours:
-                        log_disabled_events(connection)
-                    gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-                began = time.monotonic()
-                wait_until_applied(read_topology(kube, cluster, credentials=credentials), credentials, gtids)
-                waited = time.monotonic() - began
-                log("restore-applied", seconds=round(waited, 3))
-                done = replaced(done, seconds_applied=round(done.seconds + waited, 3))
-                if done.verdict == "incomplete" and not accept_missing:
-                    raise Incomplete(
-                        f"{cluster} has the backup but for this: {done.missing_objects}. The log tells the server's "
-                        "reason for each. Make them by hand, or set accept-missing=true where they are not needed.",
-                        done,
-                    )
-                return done
-            except Temporary as error:
-                if not left:
-                    raise
-                log("restore-interrupted", attempts_left=left, reason=str(error))
+    primary = wait_for_primary(kube, cluster, credentials)
+    members = read_topology(kube, cluster, credentials=credentials).members
+    others = tuple(each.address for each in members if each.address and each.address != primary)
+    return Target(primary, credentials, others=others)
+
+
+def _on_primary(
+    kube: Kube, cluster: str, work: Callable[[Target], RestoreOutputs], *, foreign: bool = False
+) -> RestoreOutputs:
+    """Do the work on the primary, on the next one if that is lost, and wait until all members have applied it."""
+    for left in reversed(range(ATTEMPTS)):
+        target = _primary(kube, cluster)
+        try:
+            done = work(target)
+            with target.session() as connection:
+                if foreign:
+                    log_disabled_events(connection)
+                gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
+            began, credentials = time.monotonic(), target.credentials
+            wait_until_applied(read_topology(kube, cluster, credentials=credentials), credentials, gtids)
+            waited = time.monotonic() - began
+            log("restore-applied", seconds=round(waited, 3))
+            return replaced(done, seconds_applied=round(done.seconds + waited, 3))
+        except Temporary as error:
+            if not left:
+                raise
+            log("restore-interrupted", attempts_left=left, reason=str(error))
     raise AssertionError("the last attempt raises or returns")
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from steps.mysql.gtid import GtidSet
 from tiphys.local.operator.decide import seeds
-from tiphys.local.operator.gtid import GtidSet
 from tiphys.local.operator.member import Member, Peer, View
 
 GROUP = "aaaaaaaa-0000-4000-8000-000000000000"

@@ -81,6 +81,7 @@ def test_it_waits_for_its_cluster_and_has_the_bucket() -> None:
     assert published == {
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
         *("verdict", "missing-objects"),
+        *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
     }
     assert not_honoured({"restore.yaml": built()}) == []
 

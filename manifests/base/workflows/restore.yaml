@@ -12,6 +12,8 @@ metadata:
       schemas named `SCHEMA__before_ID`, and moved back if the restore fails. All files and row counts are checked. If a
       restore is interrupted, run it again to continue.
 
+      With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
+
       It can also read dumps of MySQL Shell and of Oracle's operator (MySQLBackup) in a folder below `backups/`.
     workflows.argoproj.io/description: Restores a backup, or some tables of it.
     workflows.argoproj.io/title: Restore a backup
@@ -60,6 +62,18 @@ spec:
       - name: parallel
         description: Number of connections that load rows.
         value: "4"
+      - name: until
+        description: 'Point in time: replay the binlog archive up to this time, with its zone (2026-12-18T10:00:00+09:00), or latest: to its end. backup=latest then means the newest backup before that.'
+        value: ''
+      - name: until-gtid
+        description: 'Point in time: replay the binlog archive, and stop just after this transaction.'
+        value: ''
+      - name: before-gtid
+        description: 'Point in time: replay the binlog archive, and stop just before this transaction.'
+        value: ''
+      - name: skip-gtid
+        description: 'Point in time: replay the binlog archive without these transactions (a GTID set).'
+        value: ''
       - name: servers
         description: 'New cluster: number of MySQL servers; odd numbers are best.'
         value: "3"
@@ -141,6 +155,10 @@ spec:
           - "--tables={{inputs.parameters.tables}}"
           - "--invisible-key={{inputs.parameters.invisible-key}}"
           - "--version={{inputs.parameters.version}}"
+          - "--until={{inputs.parameters.until}}"
+          - "--until-gtid={{inputs.parameters.until-gtid}}"
+          - "--before-gtid={{inputs.parameters.before-gtid}}"
+          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -275,6 +293,10 @@ spec:
           - name: tables
           - name: invisible-key
           - name: version
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
       outputs:
         parameters:
           - name: found
@@ -405,6 +427,10 @@ spec:
           - "--invisible-key={{inputs.parameters.invisible-key}}"
           - "--accept-missing={{inputs.parameters.accept-missing}}"
           - "--parallel={{inputs.parameters.parallel}}"
+          - "--until={{inputs.parameters.until}}"
+          - "--until-gtid={{inputs.parameters.until-gtid}}"
+          - "--before-gtid={{inputs.parameters.before-gtid}}"
+          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -542,6 +568,10 @@ spec:
           - name: invisible-key
           - name: accept-missing
           - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
       outputs:
         parameters:
           - name: backup
@@ -604,6 +634,42 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/missing-objects
+          - name: transactions
+            description: Transactions replayed from the binlog archive.
+            globalName: transactions
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/transactions
+          - name: last-gtid
+            description: The last of them.
+            globalName: last-gtid
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/last-gtid
+          - name: last-committed
+            description: When that was committed.
+            globalName: last-committed
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/last-committed
+          - name: next-gtid
+            description: The first archived transaction after the target.
+            globalName: next-gtid
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next-gtid
+          - name: next-committed
+            description: When that was committed.
+            globalName: next-committed
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/next-committed
+          - name: disabled-events
+            description: 'Events that were created or altered after the backup: enable them with ALTER EVENT.'
+            globalName: disabled-events
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/disabled-events
       retryStrategy:
         backoff:
           duration: "2s"
@@ -629,6 +695,14 @@ spec:
                   value: '{{workflow.parameters.invisible-key}}'
                 - name: version
                   value: '{{workflow.parameters.version}}'
+                - name: until
+                  value: '{{workflow.parameters.until}}'
+                - name: until-gtid
+                  value: '{{workflow.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{workflow.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{workflow.parameters.skip-gtid}}'
             template: find-backup
             when: '{{workflow.parameters.create}} == true'
         - - name: deploy-cluster
@@ -679,6 +753,14 @@ spec:
                   value: '{{workflow.parameters.accept-missing}}'
                 - name: parallel
                   value: '{{workflow.parameters.parallel}}'
+                - name: until
+                  value: '{{workflow.parameters.until}}'
+                - name: until-gtid
+                  value: '{{workflow.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{workflow.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{workflow.parameters.skip-gtid}}'
             template: restore-backup
   volumes:
     - name: tiphys-scratch

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from steps.mysql.gtid import GtidSet
 from tiphys.local.api.timestamps import parse_time
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.metadata import ClusterMetadata
-from tiphys.local.operator.gtid import GtidSet
 
 IN_GROUP = ("ONLINE", "RECOVERING")
 

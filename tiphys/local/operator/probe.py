@@ -9,10 +9,10 @@ from functools import partial
 
 from mysql.connector.errors import ReadTimeoutError
 
+from steps.mysql.gtid import GtidSet
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.metadata import SCHEMA, ClusterMetadata, Instance, RouterInstance
 from tiphys.local.innodbcluster.sql import Session, SqlError
-from tiphys.local.operator.gtid import GtidSet
 from tiphys.local.operator.member import Peer, View
 
 ANSWER_SECONDS = 1.5

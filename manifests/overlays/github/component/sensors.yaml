@@ -205,6 +205,10 @@ spec:
             {name = "invisible-key", kind = "boolean", allowed = {"true", "false"}},
             {name = "accept-missing", kind = "boolean", allowed = {"true", "false"}},
             {name = "parallel", kind = "integer", least = 1, most = 32},
+            {name = "until", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%:%.%+% %-", first = "A-Za-z0-9%:%.%+% %-", last = "A-Za-z0-9%:%.%+% %-", longest = 60, pattern = "[A-Za-z0-9:.+ -][A-Za-z0-9:.+ -]*[A-Za-z0-9:.+ -], at most 60 characters"},
+            {name = "until-gtid", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%:%,% %-", first = "A-Za-z0-9%_%:%,% %-", last = "A-Za-z0-9%_%:%,% %-", longest = 4000, pattern = "[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
+            {name = "before-gtid", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%:%,% %-", first = "A-Za-z0-9%_%:%,% %-", last = "A-Za-z0-9%_%:%,% %-", longest = 4000, pattern = "[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
+            {name = "skip-gtid", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%:%,% %-", first = "A-Za-z0-9%_%:%,% %-", last = "A-Za-z0-9%_%:%,% %-", longest = 4000, pattern = "[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
             {name = "servers", kind = "integer", least = 1, most = 9},
             {name = "routers", kind = "integer", least = 0, most = 9},
             {name = "version", kind = "text", may_be_empty = true, alphabet = "0-9%.", first = "0-9", last = "0-9", form = "version", series = {"9.7"}, longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
@@ -217,7 +221,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["backup"] = "", ["from-cluster"] = "", ["create"] = "boolean", ["schemas"] = "names", ["tables"] = "names", ["invisible-key"] = "boolean", ["accept-missing"] = "boolean", ["parallel"] = "number", ["servers"] = "number", ["routers"] = "number", ["version"] = "version", ["storage"] = "size", ["timeout-seconds"] = "seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["backup"] = "", ["from-cluster"] = "", ["create"] = "boolean", ["schemas"] = "names", ["tables"] = "names", ["invisible-key"] = "boolean", ["accept-missing"] = "boolean", ["parallel"] = "number", ["until"] = "", ["until-gtid"] = "", ["before-gtid"] = "", ["skip-gtid"] = "", ["servers"] = "number", ["routers"] = "number", ["version"] = "version", ["storage"] = "size", ["timeout-seconds"] = "seconds"})
     - name: rolling-restart
       eventName: dispatch
       eventSourceName: github
@@ -230,7 +234,6 @@ spec:
             {name = "since", kind = "text", may_be_empty = true, alphabet = "0-9TZ%:%.%+%-", first = "0-9", last = "0-9Z", form = "time", longest = 35, pattern = "[0-9][0-9TZ:.+-]*[0-9Z], at most 35 characters"},
             {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
             {name = "measure", kind = "boolean", allowed = {"true", "false"}},
-            {name = "allow-outage", kind = "boolean", allowed = {"false"}},
             {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
           }
           local passed
@@ -239,7 +242,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["method"] = "choice", ["since"] = "time", ["member-timeout-seconds"] = "seconds", ["measure"] = "boolean", ["allow-outage"] = "boolean", ["dry-run"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["method"] = "choice", ["since"] = "time", ["member-timeout-seconds"] = "seconds", ["measure"] = "boolean", ["dry-run"] = "boolean"})
     - name: scale-cluster
       eventName: dispatch
       eventSourceName: github
@@ -270,7 +273,6 @@ spec:
           local rules = {
             {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
             {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
-            {name = "allow-outage", kind = "boolean", allowed = {"false"}},
             {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
           }
           local passed
@@ -279,7 +281,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["member-timeout-seconds"] = "seconds", ["allow-outage"] = "boolean", ["dry-run"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["member-timeout-seconds"] = "seconds", ["dry-run"] = "boolean"})
     - name: set-topology
       eventName: dispatch
       eventSourceName: github
@@ -333,7 +335,6 @@ spec:
             {name = "version", kind = "text", required = true, alphabet = "0-9%.", first = "0-9", last = "0-9", form = "version", series = {"9.7"}, longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
             {name = "make-backup", kind = "boolean", allowed = {"true", "false"}},
             {name = "measure", kind = "boolean", allowed = {"true", "false"}},
-            {name = "allow-outage", kind = "boolean", allowed = {"false"}},
             {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
             {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
           }
@@ -343,7 +344,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["version"] = "version", ["make-backup"] = "boolean", ["measure"] = "boolean", ["allow-outage"] = "boolean", ["dry-run"] = "boolean", ["member-timeout-seconds"] = "seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["version"] = "version", ["make-backup"] = "boolean", ["measure"] = "boolean", ["dry-run"] = "boolean", ["member-timeout-seconds"] = "seconds"})
     - name: verify-backup
       eventName: dispatch
       eventSourceName: github
@@ -1523,7 +1524,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"from-cluster": "", "create": "false", "schemas": "", "tables": "", "invisible-key": "false", "accept-missing": "false", "parallel": "4", "servers": "3", "routers": "2", "version": "", "storage": "5Gi", "timeout-seconds": "600"}'
+                  defaults: '{"from-cluster": "", "create": "false", "schemas": "", "tables": "", "invisible-key": "false", "accept-missing": "false", "parallel": "4", "until": "", "until-gtid": "", "before-gtid": "", "skip-gtid": "", "servers": "3", "routers": "2", "version": "", "storage": "5Gi", "timeout-seconds": "600"}'
                   template: restore
       rateLimit:
         requestsPerUnit: 5
@@ -1583,25 +1584,45 @@ spec:
                 value: "4"
             - dest: spec.arguments.parameters.9.value
               src:
-                dataKey: body.servers
+                dataKey: body.until
                 dependencyName: restore
-                value: "3"
+                value: ''
             - dest: spec.arguments.parameters.10.value
               src:
-                dataKey: body.routers
+                dataKey: body.until-gtid
                 dependencyName: restore
-                value: "2"
+                value: ''
             - dest: spec.arguments.parameters.11.value
               src:
-                dataKey: body.version
+                dataKey: body.before-gtid
                 dependencyName: restore
                 value: ''
             - dest: spec.arguments.parameters.12.value
               src:
+                dataKey: body.skip-gtid
+                dependencyName: restore
+                value: ''
+            - dest: spec.arguments.parameters.13.value
+              src:
+                dataKey: body.servers
+                dependencyName: restore
+                value: "3"
+            - dest: spec.arguments.parameters.14.value
+              src:
+                dataKey: body.routers
+                dependencyName: restore
+                value: "2"
+            - dest: spec.arguments.parameters.15.value
+              src:
+                dataKey: body.version
+                dependencyName: restore
+                value: ''
+            - dest: spec.arguments.parameters.16.value
+              src:
                 dataKey: body.storage
                 dependencyName: restore
                 value: "5Gi"
-            - dest: spec.arguments.parameters.13.value
+            - dest: spec.arguments.parameters.17.value
               src:
                 dataKey: body.timeout-seconds
                 dependencyName: restore
@@ -1630,6 +1651,10 @@ spec:
                     - name: invisible-key
                     - name: accept-missing
                     - name: parallel
+                    - name: until
+                    - name: until-gtid
+                    - name: before-gtid
+                    - name: skip-gtid
                     - name: servers
                     - name: routers
                     - name: version
@@ -1667,7 +1692,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"method": "pod", "since": "", "member-timeout-seconds": "0", "measure": "true", "allow-outage": "false", "dry-run": "false"}'
+                  defaults: '{"method": "pod", "since": "", "member-timeout-seconds": "0", "measure": "true", "dry-run": "false"}'
                   template: rolling-restart
       rateLimit:
         requestsPerUnit: 5
@@ -1708,11 +1733,6 @@ spec:
                 value: "true"
             - dest: spec.arguments.parameters.5.value
               src:
-                dataKey: body.allow-outage
-                dependencyName: rolling-restart
-                value: "false"
-            - dest: spec.arguments.parameters.6.value
-              src:
                 dataKey: body.dry-run
                 dependencyName: rolling-restart
                 value: "false"
@@ -1736,7 +1756,6 @@ spec:
                     - name: since
                     - name: member-timeout-seconds
                     - name: measure
-                    - name: allow-outage
                     - name: dry-run
                 workflowTemplateRef:
                   name: rolling-restart
@@ -1867,7 +1886,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"member-timeout-seconds": "0", "allow-outage": "false", "dry-run": "false"}'
+                  defaults: '{"member-timeout-seconds": "0", "dry-run": "false"}'
                   template: set-config
       rateLimit:
         requestsPerUnit: 5
@@ -1893,11 +1912,6 @@ spec:
                 value: "0"
             - dest: spec.arguments.parameters.2.value
               src:
-                dataKey: body.allow-outage
-                dependencyName: set-config
-                value: "false"
-            - dest: spec.arguments.parameters.3.value
-              src:
                 dataKey: body.dry-run
                 dependencyName: set-config
                 value: "false"
@@ -1918,7 +1932,6 @@ spec:
                   parameters:
                     - name: cluster
                     - name: member-timeout-seconds
-                    - name: allow-outage
                     - name: dry-run
                 workflowTemplateRef:
                   name: set-config
@@ -2145,7 +2158,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"make-backup": "false", "measure": "true", "allow-outage": "false", "dry-run": "false", "member-timeout-seconds": "0"}'
+                  defaults: '{"make-backup": "false", "measure": "true", "dry-run": "false", "member-timeout-seconds": "0"}'
                   template: upgrade-cluster
       rateLimit:
         requestsPerUnit: 5
@@ -2180,15 +2193,10 @@ spec:
                 value: "true"
             - dest: spec.arguments.parameters.4.value
               src:
-                dataKey: body.allow-outage
-                dependencyName: upgrade-cluster
-                value: "false"
-            - dest: spec.arguments.parameters.5.value
-              src:
                 dataKey: body.dry-run
                 dependencyName: upgrade-cluster
                 value: "false"
-            - dest: spec.arguments.parameters.6.value
+            - dest: spec.arguments.parameters.5.value
               src:
                 dataKey: body.member-timeout-seconds
                 dependencyName: upgrade-cluster
@@ -2212,7 +2220,6 @@ spec:
                     - name: version
                     - name: make-backup
                     - name: measure
-                    - name: allow-outage
                     - name: dry-run
                     - name: member-timeout-seconds
                 workflowTemplateRef:

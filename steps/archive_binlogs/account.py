@@ -1,0 +1,31 @@
+"""The MySQL account that the archiver works with: it may read the binary log and the list of members."""
+
+from __future__ import annotations
+
+import hmac
+from typing import Any
+
+from steps.log import log
+from steps.mysql.connection import Credentials, query
+
+USER = "tiphys_binlogs"
+
+
+def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
+    """Return the account. Its password is derived from the administrator's, so there is no further Secret to keep."""
+    digest = hmac.digest(administrator.password.encode(), f"{USER} {cluster_uid}".encode(), "sha256")
+    return Credentials(USER, f"Aa1-{digest.hex()}")  # with each kind of character that validate_password asks for
+
+
+def create_account(primary: Any, account: Credentials) -> None:
+    """Create the account, or set its password and rights again."""
+    user, password = account.user, account.password
+    query(primary, "CREATE USER IF NOT EXISTS %s IDENTIFIED BY RANDOM PASSWORD", [user])
+    query(primary, "GRANT REPLICATION SLAVE ON *.* TO %s", [user])
+    query(primary, "GRANT SELECT ON performance_schema.replication_group_members TO %s", [user])
+    query(
+        primary,
+        "ALTER USER %s IDENTIFIED BY %s PASSWORD EXPIRE NEVER PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY",
+        [user, password],
+    )
+    log("account-created", account=user)

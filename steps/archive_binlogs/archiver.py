@@ -1,0 +1,210 @@
+"""Follows one member after another, and appends what they send to a history.
+
+All state is in the bucket: after any failure it reads the last piece again, and asks for what that does not know.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+
+from steps.archive_binlogs.members import MemberLog, choose_member
+from steps.archive_binlogs.monitor import Monitor
+from steps.archive_binlogs.stream import BinlogStream, follow
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import DamagedArchive, Gap, Piece, Status
+from steps.binlogs.events import CHUNK_BYTES, HEADER, ROTATE, CorruptBinlog, Event, Transaction
+from steps.binlogs.piece_file import PIECE_BYTES, PieceWriter
+from steps.dumps.encryption import Keyring
+from steps.errors import StepError, Temporary
+from steps.log import log
+from steps.mysql.connection import Credentials
+from steps.s3.bucket import ObjectExists
+
+FLUSH_SHARE, MONITOR_SHARE = 0.4, 0.2
+"""Of the allowed lag: between two pieces, and between two looks at the group. Finding a lagging member takes two."""
+AVOID_SECONDS = 600.0
+"""How long a member that broke off or lagged comes after the others, the primary included."""
+GAP_SECONDS = 180.0
+"""How long a server that is away may take to come back with what the others have purged (a pod's restart)."""
+RETRY_SECONDS = 0.5
+
+
+class Archiver:
+    """Archives one history.
+
+    Args:
+        archive: the history, which has its first piece.
+        monitor: of its group.
+        credentials: an account with REPLICATION SLAVE.
+        keyring: to encrypt with; None leaves pieces plain.
+        max_lag: seconds within which a committed transaction is to be in S3.
+
+    Attributes:
+        transactions: how many it has archived.
+    """
+
+    def __init__(
+        self, archive: Archive, monitor: Monitor, credentials: Credentials, keyring: Keyring | None, max_lag: float
+    ) -> None:
+        self._archive, self._monitor, self._credentials = archive, monitor, credentials
+        self._keyring, self._max_lag = keyring, max_lag
+        self._writer: PieceWriter | None = None
+        self._failed: dict[str, float] = {}
+        self._source = self._problem = ""
+        self._missed_since: float | None = None
+        self._flush_at = 0.0
+        self.transactions = 0
+        self._load()
+
+    def run(self, should_stop: Callable[[], object]) -> None:
+        """Archive until told to stop, through any outage of members or S3.
+
+        Raises:
+            DamagedArchive: the history's last piece cannot be read.
+        """
+        self._monitor.refresh()
+        ended, failures = threading.Event(), 0
+        with ThreadPoolExecutor(1) as pool:
+            monitoring = pool.submit(self._monitor.run, self._max_lag * MONITOR_SHARE, ended)
+            try:
+                while not (should_stop() or monitoring.done()):
+                    try:
+                        self._load()
+                        self._follow(self._choose(), lambda: should_stop() or monitoring.done())
+                    except DamagedArchive:
+                        raise
+                    except StepError as error:
+                        failures = failures + 1 if self._problem else 1
+                        self._report(error)
+                        time.sleep(min(RETRY_SECONDS * failures, self._max_lag * MONITOR_SHARE))
+            finally:
+                ended.set()
+            monitoring.result()
+
+    def _load(self) -> None:
+        extent = self._archive.extent()
+        self._last, self._complete_until = extent.last, extent.complete_until
+
+    def _report(self, error: StepError) -> None:
+        problem = str(error)
+        if isinstance(error, ObjectExists):
+            problem = "another archiver writes to this history: stop one of the two"
+        if problem != self._problem:
+            log("archiving-interrupted", source=self._source, reason=problem)
+        self._problem = problem
+        with suppress(StepError):  # S3 may be the problem; then the status shows it by its age
+            self._save_status()
+
+    def _best_member(self) -> MemberLog | None:
+        now, online = time.monotonic(), self._monitor.online
+        self._failed = {pod: since for pod, since in self._failed.items() if now - since < AVOID_SECONDS}
+        self._failed |= dict.fromkeys(self._monitor.lagging, now)
+        return choose_member(online, self._last.known, self._failed) if online else None
+
+    def _choose(self) -> MemberLog:
+        """Return the member to follow; what even that one has purged is recorded as a gap."""
+        if (member := self._best_member()) is None:
+            raise Temporary(self._monitor.problem)
+        if lost := member.purged - self._last.known:
+            self._missed_since = self._missed_since or time.monotonic()
+            if not self._monitor.whole and time.monotonic() - self._missed_since < GAP_SECONDS:
+                raise Temporary(f"the ONLINE members have purged {lost}: waiting for the other servers")
+            gap = Gap(lost, self._complete_until, member.time)
+            piece = Piece(
+                number=self._last.number + 1,
+                known=self._last.known | lost,
+                newest=gap.after + timedelta.resolution,  # the earliest that the lost ones can be
+                gaps=(*self._last.gaps, gap),
+            )
+            self._archive.append(piece)
+            self._last = piece
+            log("binlog-gap-found", gap=str(gap), next="later moments need a new backup, which the schedule starts")
+        self._missed_since = None
+        return member
+
+    def _follow(self, member: MemberLog, should_stop: Callable[[], object]) -> None:
+        """Archive what a member sends, until another one is the better source."""
+        self._source, seen = member.pod, self._monitor.online
+        self._flush_at = time.monotonic() + self._max_lag * MONITOR_SHARE
+        try:
+            with follow(member.address, self._credentials, self._last.known) as stream:
+                log("member-followed", pod=member.pod, primary=member.primary, after=str(self._last.known))
+                for item in stream.reader:
+                    self._take(item, stream, member)
+                    if (stopping := should_stop()) or time.monotonic() >= self._flush_at:
+                        self._flush()
+                        self._problem = ""
+                        self._save_status()
+                    if stopping:
+                        return
+                    if seen is not self._monitor.online:
+                        seen = self._monitor.online
+                        if self._should_leave(member.pod):
+                            return
+        except StepError as error:
+            self._failed[member.pod] = time.monotonic()
+            if isinstance(error, CorruptBinlog):
+                log("binlog-corruption-found", source=self._source, reason=str(error))
+                raise CorruptBinlog(f"the binary log {self._source} is corrupt: {error}") from error
+            raise
+        finally:
+            self._flush()  # the member may have been the last that had them
+
+    def _should_leave(self, pod: str) -> bool:
+        """Tell whether to change members; the next one has to search its files, so not without a reason."""
+        best = self._best_member()
+        followed = next((one for one in self._monitor.online if one.pod == pod), None)
+        if best is None or followed is None:
+            return True
+        return best.pod != pod and (followed.primary or pod in self._monitor.lagging)
+
+    def _take(self, item: Transaction | Event, stream: BinlogStream, member: MemberLog) -> None:
+        if isinstance(item, Event):
+            if item.type == ROTATE:
+                self._flush()  # a piece is of one file: the next has its own format and logical clock
+                name = item.data[HEADER.size + 8 : len(item.data) - stream.reader.checksum_bytes]
+                self._source = f"{member.pod}/{name.decode(errors='replace')}"
+        elif item.size <= CHUNK_BYTES:
+            self._add(item, list(item.events), stream)  # read whole first: a break then costs no other transaction
+        else:
+            self._flush()
+            with stream.patiently():
+                self._add(item, item.events, stream)
+            self._flush()
+
+    def _add(self, transaction: Transaction, events: Iterable[Event], stream: BinlogStream) -> None:
+        description = stream.reader.format_description
+        writer = self._writer or PieceWriter(self._archive, self._last, description, self._source, self._keyring)
+        self._writer = None
+        try:
+            writer.add(transaction, events)
+        except StepError:
+            writer.abort()
+            raise
+        self._writer = writer
+        if writer.size >= PIECE_BYTES:
+            self._flush()
+
+    def _flush(self) -> None:
+        writer, self._writer = self._writer, None
+        if writer is not None:
+            self._last = writer.finish()
+            self.transactions += len(self._last.gtids)
+
+    def _save_status(self) -> None:
+        self._flush_at = time.monotonic() + self._max_lag * FLUSH_SHARE
+        self._complete_until = max(self._complete_until, self._last.newest, *self._monitor.covered(self._last.known))
+        self._archive.save_status(
+            Status(
+                written=datetime.now(UTC),
+                piece=self._last.number,
+                complete_until=self._complete_until,
+                max_lag_seconds=self._max_lag,
+                problem=self._problem,
+            )
+        )

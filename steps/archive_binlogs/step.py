@@ -1,0 +1,131 @@
+"""Step `archive-binlogs`: runs for as long as its cluster asks for it."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from contextlib import closing, suppress
+from dataclasses import dataclass
+
+import click
+
+from steps.archive_binlogs.account import account_for, create_account
+from steps.archive_binlogs.archiver import Archiver
+from steps.archive_binlogs.history import history_of, open_history
+from steps.archive_binlogs.members import MemberLog, read_logs
+from steps.archive_binlogs.monitor import Monitor
+from steps.declare import option, parameter, step, target_options
+from steps.dumps.encryption import Keyring
+from steps.dumps.restore_state import read_restores
+from steps.errors import Refused, StepError, Temporary
+from steps.kube import client
+from steps.kube.client import Kube, Object
+from steps.log import log
+from steps.mysql.connection import SERVER_PORT, Credentials, root_credentials, session
+from steps.mysql.innodbcluster import BINLOGS_LABEL
+from steps.mysql.topology import server_addresses
+from steps.s3.bucket import Bucket
+from steps.termination import stop_on_sigterm
+
+SETUP_RETRY_SECONDS = 2.0
+
+
+@dataclass(frozen=True)
+class ArchiveBinlogsOutputs:
+    """What an archiver tells when it ends."""
+
+    transactions: int = parameter("Transactions that this run archived.", is_global=True)
+    summary: str = parameter("Why it ended.", is_global=True)
+
+
+@step("archive-binlogs")
+@target_options
+@option(
+    "--max-lag-seconds",
+    type=click.IntRange(1, 3600),
+    default=10,
+    help="Seconds within which a committed transaction is in S3. Less means more and smaller objects.",
+)
+def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> ArchiveBinlogsOutputs:
+    """Copy every transaction of a cluster to S3, for point-in-time recovery.
+
+    Follows a secondary as a replica does, and another member when that one fails or lags. Ends when the cluster is
+    deleted or loses its label tiphys.dev/binlogs: "on".
+    """
+    keyring = Keyring.read(os.environ)
+    kube = client.connect(namespace)
+    watch = _ClusterWatch(kube, kube.cluster(cluster), stop_on_sigterm())
+    if not _has_opted_in(watch.resource):
+        command = f"kubectl label -n {namespace} innodbcluster {cluster} {BINLOGS_LABEL}=on"
+        raise Refused.because([f"{cluster} has not opted in to a binlog archive; run `{command}`"])
+    transactions, problem = 0, ""
+    with closing(Bucket.from_environment(connections=16)) as bucket:
+        while not watch.reason_to_end():
+            try:
+                transactions += _archive(kube, bucket, watch, keyring, max_lag_seconds)
+            except Temporary as error:
+                if problem != (problem := str(error)):
+                    log("archiving-interrupted", reason=problem)
+            if not watch.reason_to_end():
+                time.sleep(SETUP_RETRY_SECONDS)
+    return ArchiveBinlogsOutputs(transactions, watch.reason_to_end())
+
+
+def _has_opted_in(cluster: Object) -> bool:
+    return (cluster["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on"
+
+
+class _ClusterWatch:
+    """What Kubernetes says of the cluster; while its API is away, what it said last."""
+
+    def __init__(self, kube: Kube, resource: Object, terminated: Callable[[], str]) -> None:
+        self._kube, self.resource, self._terminated = kube, resource, terminated
+        self._addresses: dict[str, str] = {}
+        self._reason = ""
+
+    def addresses(self) -> dict[str, str]:
+        name, uid = self.resource["metadata"]["name"], self.resource["metadata"]["uid"]
+        with suppress(Temporary):
+            addresses = server_addresses(self._kube.servers(name))
+            current = self._kube.find("innodbclusters", name)
+            if current is None or current["metadata"]["uid"] != uid:
+                self._reason = f"{name} was deleted"
+            elif not _has_opted_in(current):
+                self._reason = f"{name} has opted out"
+            else:
+                self._addresses = addresses
+        return self._addresses
+
+    def reason_to_end(self) -> str:
+        return self._terminated() or self._reason
+
+
+def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring | None, max_lag: float) -> int:
+    """Set up account and history, and archive until the end or until they need it again; return the transactions."""
+    addresses = watch.addresses()
+    if watch.reason_to_end():
+        return 0
+    administrator = root_credentials(kube, watch.resource)
+    account = account_for(administrator, watch.resource["metadata"]["uid"])
+    logs = [one for one in read_logs(addresses, administrator) if one.online]
+    if not logs:
+        raise Temporary("no member is ONLINE: run check-cluster")
+    member = max(logs, key=lambda one: one.primary)
+    with session(member.address, SERVER_PORT, administrator, what=member.pod) as connection:
+        if not _lets_in(member, account):
+            create_account(connection, account)
+        restores = [one.backup for one in read_restores(connection) if one.gtids != "not-new"]
+    restored = restores[0].rstrip("/").rpartition("/")[2] if restores else ""
+    archive = open_history(bucket, history_of(watch.resource, member.group, administrator.user), logs, restored)
+    monitor = Monitor(watch.addresses, account, member.group)
+    archiver = Archiver(archive, monitor, account, keyring, max_lag)
+    archiver.run(lambda: watch.reason_to_end() or monitor.needs_setup)
+    return archiver.transactions
+
+
+def _lets_in(member: MemberLog, account: Credentials) -> bool:
+    try:
+        return bool(read_logs({member.pod: member.address}, account))
+    except StepError:
+        return False

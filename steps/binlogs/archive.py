@@ -1,0 +1,149 @@
+"""One history in the bucket, below ``binlogs/NAMESPACE/CLUSTER/ID/``.
+
+    history.json                              whose it is
+    status.json                               the archiver's last word
+    pieces/0000012/345.json                   manifest of piece 12345; a piece exists once this does
+    files/0000012/345-RANDOM.binlog.zst       its events
+
+A manifest is written only where there is none yet, so of two archivers one wins each number.
+"""
+
+from __future__ import annotations
+
+import secrets
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+
+from steps.binlogs.documents import FOLDER, DamagedArchive, History, Piece, Status, decode, encode
+from steps.dumps.encryption import Cipher
+from steps.s3.bucket import Bucket, ObjectNotFound
+from steps.s3.inventory import CONCURRENCY
+
+_PIECES_PER_FOLDER = 1000
+
+
+@dataclass(frozen=True)
+class Archive:
+    """Reads and writes the objects of one history."""
+
+    bucket: Bucket
+    history: History
+
+    @property
+    def prefix(self) -> str:
+        """What all its keys begin with."""
+        return f"{FOLDER}/{self.history.name}/"
+
+    def manifest_key(self, number: int) -> str:
+        """Return the key of a piece's manifest."""
+        return f"{self.prefix}pieces/{_path(number)}.json"
+
+    def new_file_key(self, number: int) -> str:
+        """Return a key for a piece's file that no other archiver takes."""
+        return f"{self.prefix}files/{_path(number)}-{secrets.token_hex(4)}.binlog.zst"
+
+    def save_history(self) -> None:
+        """Make the history known to readers; its first piece must be there."""
+        self.bucket.put(f"{self.prefix}history.json", encode(self.history.document()))
+
+    def save_status(self, status: Status) -> None:
+        """Write the archiver's status."""
+        self.bucket.put(f"{self.prefix}status.json", encode(status.document()))
+
+    def append(self, piece: Piece, cipher: Cipher | None = None) -> None:
+        """Write a piece's manifest.
+
+        Raises:
+            ObjectExists: another archiver has written a piece of this number.
+        """
+        content = encode(piece.document())
+        self.bucket.put_new(self.manifest_key(piece.number), cipher.seal_manifest(content) if cipher else content)
+
+    def piece(self, number: int) -> Piece:
+        """Return a piece's manifest.
+
+        Raises:
+            DamagedArchive: it is missing or damaged.
+        """
+        key = self.manifest_key(number)
+        try:
+            return decode(key, self.bucket.get(key), Piece.parse)
+        except ObjectNotFound:
+            raise DamagedArchive(
+                f"The binlog archive lacks {key}: put it back from a copy of the bucket, or make a new backup."
+            ) from None
+
+    def pieces(self, numbers: range) -> Iterator[Piece]:
+        """Yield manifests in order, reading several at a time."""
+        with ThreadPoolExecutor(CONCURRENCY) as pool:
+            for start in range(0, len(numbers), CONCURRENCY):
+                yield from pool.map(self.piece, numbers[start : start + CONCURRENCY])
+
+    def extent(self) -> Extent:
+        """Return how far the history goes now; this takes a few requests however long it is."""
+        status, key = None, f"{self.prefix}status.json"
+        # First, so that the pieces hold all that it promises. The archiver replaces a damaged one.
+        with suppress(ObjectNotFound, DamagedArchive):
+            status = decode(key, self.bucket.get(key), Status.parse)
+        folders = sorted(self.bucket.folders(f"{self.prefix}pieces/"))
+        first = min(self._numbers_in(folders), default=0)
+        last = max([*self._numbers_in(folders[::-1]), status.piece if status else 0])
+        return Extent(self, self.piece(first), self.piece(last), status)
+
+    def _numbers_in(self, folders: list[str]) -> list[int]:
+        """Return the pieces of the first folder that has any."""
+        listings = (self.bucket.keys(f"{self.prefix}pieces/{folder}/") for folder in folders)
+        return [piece_number(key) for key in next(filter(None, listings), {})]
+
+
+@dataclass(frozen=True)
+class Extent:
+    """A history as it was at one look: its oldest and newest piece, and the archiver's status."""
+
+    archive: Archive
+    first: Piece
+    last: Piece
+    status: Status | None
+
+    @property
+    def complete_until(self) -> datetime:
+        """The latest moment that the archive reaches."""
+        return max(self.last.newest, self.status.complete_until) if self.status else self.last.newest
+
+    def find(self, reached: Callable[[Piece], bool]) -> int:
+        """Return the number of the first piece from which on `reached` holds; one beyond the last if it never does.
+
+        A damaged manifest counts as its predecessor, so that it is only in the way of those who need that piece.
+        """
+
+        def probe(number: int) -> bool:
+            for readable in range(number, self.first.number, -1):
+                with suppress(DamagedArchive):
+                    return reached(self.archive.piece(readable))
+            return reached(self.first)
+
+        return bisect_left(range(self.last.number + 1), True, lo=self.first.number, key=probe)
+
+
+def archives_of(bucket: Bucket, namespace: str, cluster: str) -> list[Archive]:
+    """Return the histories of a cluster's name, the newest first."""
+    found = []
+    for folder in bucket.folders(prefix := f"{FOLDER}/{namespace}/{cluster}/"):
+        key = f"{prefix}{folder}/history.json"
+        with suppress(ObjectNotFound):  # it is being begun, or removed
+            found.append(Archive(bucket, decode(key, bucket.get(key), History.parse)))
+    return sorted(found, key=lambda archive: archive.history.created, reverse=True)
+
+
+def piece_number(key: str) -> int:
+    """Return which piece a manifest or a file belongs to."""
+    *_, folder, name = key.split("/")
+    return int(folder) * _PIECES_PER_FOLDER + int(name[:3])
+
+
+def _path(number: int) -> str:
+    return "{:07d}/{:03d}".format(*divmod(number, _PIECES_PER_FOLDER))

@@ -1,0 +1,231 @@
+"""Binary log events and transactions as a stream, in bounded memory whatever their size.
+
+Layouts are those of MySQL 8.0.2 and newer (`libs/mysql/binlog/event` of its source; tagged GTIDs:
+`libs/mysql/serialization/readme.md`). Libraries for this format hold each event in memory, and one may have 1 GB.
+"""
+
+from __future__ import annotations
+
+import struct
+import uuid
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import lru_cache
+from typing import NamedTuple
+from zlib import crc32
+
+from steps.errors import StepError
+from steps.mysql.gtid import Gtid
+
+MAGIC = b"\xfebin"
+HEADER = struct.Struct("<IBIIIH")
+"""Of every event: seconds since 1970, type, server id, length, position of the next event, flags."""
+QUERY, STOP, ROTATE, FORMAT_DESCRIPTION, HEARTBEAT = 2, 3, 4, 15, 27
+GTID, PREVIOUS_GTIDS, PAYLOAD, HEARTBEAT_V2, TAGGED_GTID = 33, 35, 40, 41, 42
+CHECKSUM_BYTES = 4
+CHUNK_BYTES = 1 << 20
+EPOCH = datetime.fromtimestamp(0, UTC)
+
+_BETWEEN_TRANSACTIONS = frozenset({STOP, ROTATE, FORMAT_DESCRIPTION, HEARTBEAT, PREVIOUS_GTIDS, HEARTBEAT_V2})
+_INTACT = 0x2144DF1C
+"""The CRC-32 of any bytes that are followed by their own CRC-32."""
+
+
+class CorruptBinlog(StepError):
+    """Events are not as a server wrote them."""
+
+
+class Event(NamedTuple):
+    """One event, with its header and checksum.
+
+    Attributes:
+        data: all of it, or the first `CHUNK_BYTES` of a long one.
+        rest: of a long one, to be read before the next event. Its last chunk is the checksum alone (empty in a log
+            without checksums), and comes only if that is right.
+    """
+
+    data: bytes
+    rest: Iterable[bytes] = ()
+
+    @property
+    def type(self) -> int:
+        """The event's type code."""
+        return self.data[4]
+
+
+@dataclass(slots=True)
+class Transaction:
+    """One transaction of a stream.
+
+    Attributes:
+        gtid: its identifier.
+        committed: when, by the clock of the server that first committed it.
+        size: bytes of all its events.
+        events: from its GTID event on; they can be read once, before the next transaction.
+    """
+
+    gtid: Gtid
+    committed: datetime
+    size: int
+    events: Iterator[Event]
+
+
+class BinlogReader:
+    """Reads a binary log from behind its magic number, and checks every checksum.
+
+    Args:
+        read: returns as many bytes as are asked for, fewer only at the end.
+
+    Attributes:
+        format_description: the last such event.
+        checksum_bytes: what it says each event ends with.
+    """
+
+    def __init__(self, read: Callable[[int], bytes]) -> None:
+        self._read = read
+        self.format_description = b""
+        self.checksum_bytes = 0
+
+    def __iter__(self) -> Iterator[Transaction | Event]:
+        """Yield the transactions, and the events between them.
+
+        Raises:
+            CorruptBinlog: a checksum is wrong, or events do not fit together.
+        """
+        while header := self._read(HEADER.size):
+            event, length = self.read_event(header)
+            if event.type in (GTID, TAGGED_GTID):
+                gtid, microseconds, size = (_gtid if event.type == GTID else _tagged_gtid)(event.data)
+                events = self._events(event, size - length)
+                yield Transaction(gtid, EPOCH + timedelta(microseconds=microseconds), size, events)
+                _drain(events)
+            elif event.type in _BETWEEN_TRANSACTIONS:
+                yield event
+                _drain(event.rest)
+            else:
+                raise CorruptBinlog(f"an event of type {event.type} is outside of any transaction")
+
+    def transactions(self) -> Iterator[Transaction]:
+        """Yield the transactions only."""
+        return (item for item in self if isinstance(item, Transaction))
+
+    def statement(self, event: Event) -> tuple[str, str]:
+        """Return the default schema and the text of a query event; of a long one, its beginning."""
+        schema_length, _error, status_length = struct.unpack_from("<BHH", event.data, HEADER.size + 8)
+        end = len(event.data) - (0 if event.rest else self.checksum_bytes)
+        body = event.data[HEADER.size + 13 + status_length : end]
+        return body[:schema_length].decode(errors="replace"), body[schema_length + 1 :].decode(errors="replace")
+
+    def read_event(self, header: bytes) -> tuple[Event, int]:
+        """Return the event whose header was just read, and its length."""
+        length = int.from_bytes(header[9:13], "little")
+        if len(header) < HEADER.size or length < HEADER.size:
+            raise CorruptBinlog("an event's header is cut off or damaged")
+        if length > CHUNK_BYTES + CHECKSUM_BYTES:
+            data = header + self._exactly(CHUNK_BYTES - HEADER.size)
+            return Event(data, self._rest(data, length)), length
+        data = header + self._exactly(length - HEADER.size)
+        if header[4] == FORMAT_DESCRIPTION:
+            self.format_description = data
+            self.checksum_bytes = CHECKSUM_BYTES if data[-CHECKSUM_BYTES - 1] else 0
+        if self.checksum_bytes and crc32(data) != _INTACT:
+            raise _wrong_checksum(data)
+        return Event(data), length
+
+    def _events(self, first: Event, left: int) -> Iterator[Event]:
+        yield first
+        while left > 0:
+            event, length = self.read_event(self._read(HEADER.size))
+            left -= length
+            if left < 0:
+                raise CorruptBinlog("a transaction is longer than its GTID event says")
+            yield event
+            if event.rest:
+                _drain(event.rest)
+
+    def _rest(self, data: bytes, length: int) -> Iterator[bytes]:
+        crc = crc32(data)
+        for left in range(length - len(data) - self.checksum_bytes, 0, -CHUNK_BYTES):
+            chunk = self._exactly(min(left, CHUNK_BYTES))
+            crc = crc32(chunk, crc)
+            yield chunk
+        checksum = self._exactly(self.checksum_bytes)
+        if checksum and crc32(checksum, crc) != _INTACT:
+            raise _wrong_checksum(data)
+        yield checksum
+
+    def _exactly(self, size: int) -> bytes:
+        data = self._read(size)
+        if len(data) < size:
+            raise CorruptBinlog("an event is cut off")
+        return data
+
+
+def packed_integer(data: bytes, at: int) -> tuple[int, int]:
+    """Return the protocol's length-encoded integer at an offset, and the offset behind it."""
+    if data[at] < 252:
+        return data[at], at + 1
+    end = at + 1 + {252: 2, 253: 3}.get(data[at], 8)
+    return int.from_bytes(data[at + 1 : end], "little"), end
+
+
+def payload_header(event: Event) -> tuple[int, int]:
+    """Return the uncompressed size of a compressed transaction, and the offset of its zstd stream in the event."""
+    at, fields = HEADER.size, {}
+    while field := event.data[at]:
+        length, at = packed_integer(event.data, at + 1)
+        fields[field] = packed_integer(event.data, at)[0]
+        at += length
+    return fields.get(3, 0), at + 1
+
+
+def _wrong_checksum(data: bytes) -> CorruptBinlog:
+    return CorruptBinlog(f"the event that ends at position {HEADER.unpack_from(data)[4]} has a wrong checksum")
+
+
+def _drain(items: Iterable[object]) -> None:
+    for _ in items:
+        pass
+
+
+@lru_cache(maxsize=256)
+def _uuid(raw: bytes) -> str:
+    return str(uuid.UUID(bytes=raw))
+
+
+def _gtid(data: bytes) -> tuple[Gtid, int, int]:
+    """Return a GTID event's GTID, commit time in microseconds, and transaction length."""
+    source, number, timestamp = struct.unpack_from("<x16sq17x7s", data, HEADER.size)
+    has_original, committed = divmod(int.from_bytes(timestamp, "little"), 1 << 55)
+    at = HEADER.size + 49
+    if has_original:
+        committed, at = int.from_bytes(data[at : at + 7], "little") or committed, at + 7
+    return Gtid(_uuid(source), number), committed, packed_integer(data, at)[0]
+
+
+def _tagged_gtid(data: bytes) -> tuple[Gtid, int, int]:
+    """Return the same of a tagged one: numbered fields, made of integers of variable length."""
+    at = HEADER.size
+
+    def integer() -> int:
+        nonlocal at
+        size = (data[at] ^ (data[at] + 1)).bit_length()  # trailing ones, and one more
+        at += size
+        return int.from_bytes(data[at - size : at], "little") >> min(size, 8)
+
+    for _ in ("version", "size", "last required field"):
+        integer()
+    source_field, number_field, tag_field, immediate_field, original_field, length_field = 1, 2, 3, 6, 7, 8
+    source, fields = "", dict[int, int]()
+    while length_field not in fields:
+        field = integer()
+        if field == source_field:
+            source = _uuid(bytes(integer() for _ in range(16)))
+        elif field == tag_field:
+            length = integer()
+            source, at = f"{source}:{data[at : at + length].decode()}".rstrip(":"), at + length
+        else:
+            fields[field] = integer()
+    number = fields[number_field] >> 1  # the lowest bit is the sign
+    return Gtid(source, number), fields.get(original_field) or fields[immediate_field], fields[length_field]

@@ -1,0 +1,146 @@
+"""The transactions of a recovery plan, as the binary log of one source."""
+
+from __future__ import annotations
+
+import struct
+import threading
+import time
+from collections import deque
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
+from zlib import crc32
+
+from steps.binlogs.documents import Piece
+from steps.binlogs.events import CHECKSUM_BYTES, HEADER, MAGIC, QUERY, ROTATE, BinlogReader, Event
+from steps.binlogs.filters import changed_users
+from steps.binlogs.piece_file import open_piece
+from steps.binlogs.plan import RecoveryPlan
+from steps.binlogs.protocol import SERVER_ID
+from steps.dumps.encryption import Keyring
+from steps.dumps.server_schema import Selection
+from steps.mysql.gtid import Gtid, GtidSet
+
+AHEAD_BYTES = 256 << 20
+"""Sent and not yet applied: the server keeps that in relay logs, on the volume of its data."""
+KEEPALIVE_SECONDS = 20.0
+"""Well within replica_net_timeout, after which a replica connects again."""
+_ARTIFICIAL = 0x20
+
+
+class ArchiveFeed:
+    """Gives a replica what a plan wants and it does not have.
+
+    Args:
+        plan: what to give.
+        keyring: decrypts the pieces.
+        administrator: the replica's root account, which no archived statement may change.
+
+    Attributes:
+        applied: what the replica has executed; its watcher keeps this up to date.
+        withheld: statements about accounts that each cluster has of its own, and the other users that they name.
+        ended: set by the watcher to end the feed.
+    """
+
+    def __init__(self, plan: RecoveryPlan, keyring: Keyring | None, administrator: str) -> None:
+        self._plan, self._keyring = plan, keyring
+        self._accounts = Selection(exclude_users=(administrator, plan.archive.history.administrator))
+        self.applied = GtidSet()
+        self.withheld: dict[Gtid, list[str]] = {}
+        self.ended = threading.Event()
+
+    @property
+    def remaining(self) -> GtidSet:
+        """What the replica has yet to apply."""
+        return self._plan.gtids - self.applied - GtidSet.of(self.withheld.copy())
+
+    def __call__(self, known: GtidSet) -> Iterator[Event | None]:
+        """Yield the events for one connection."""
+        wanted, output = self._plan.gtids - known, _OutputLog()
+        sent: deque[tuple[GtidSet, int]] = deque()
+        for piece in self._plan.archive.pieces(self._plan.numbers):
+            while sent and output.size - sent[0][1] > AHEAD_BYTES:
+                yield from self._wait_for(sent.popleft()[0], output)
+            if piece.gtids & wanted and not self.ended.is_set():
+                sent.append((piece.gtids, output.size))
+                yield from self._events(piece, wanted, output)
+        yield from self._wait_for(self._plan.gtids, output)
+        self.ended.wait()
+
+    def _wait_for(self, gtids: GtidSet, output: _OutputLog) -> Iterator[Event | None]:
+        yield None
+        silent_since = time.monotonic()
+        while gtids & self.remaining and not self.ended.wait(0.1):
+            if time.monotonic() - silent_since > KEEPALIVE_SECONDS:
+                silent_since = time.monotonic()
+                yield from (*output.next_file(), None)
+
+    def _events(self, piece: Piece, wanted: GtidSet, output: _OutputLog) -> Iterator[Event]:
+        with open_piece(self._plan.archive.bucket, piece, self._keyring) as reader:
+            for transaction in reader.transactions():
+                if transaction.gtid not in wanted:
+                    continue
+                head = list(islice(transaction.events, 2))
+                if not self._withhold(transaction.gtid, reader, head[-1]):
+                    yield from output.continue_from(piece.source, reader)
+                    yield from map(output.rewrite, chain(head, transaction.events))
+
+    def _withhold(self, gtid: Gtid, reader: BinlogReader, event: Event) -> bool:
+        if event.type != QUERY or (sql := reader.statement(event)[1]) == "BEGIN":
+            return False
+        users = changed_users(sql)
+        others = list(filter(self._accounts.user, users))
+        if others != users:
+            self.withheld[gtid] = others
+        return others != users
+
+
+class _OutputLog:
+    """Gives events the archive's server id, and positions in files of its own.
+
+    A replica drops events that carry its own id without a word, and the operator numbers all clusters' servers alike.
+    """
+
+    def __init__(self) -> None:
+        self.size = self._file = self._position = self._checksum_bytes = 0
+        self._source, self._description = "", b""
+
+    def continue_from(self, source: str, reader: BinlogReader) -> list[Event]:
+        """Begin a file wherever a member did: the logical clock, by which a replica parallelizes, is per file."""
+        if (source, reader.format_description) == (self._source, self._description):
+            return []
+        rotate = self._rotate()
+        self._source, self._description = source, reader.format_description
+        self._checksum_bytes = reader.checksum_bytes
+        return [rotate, self.rewrite(Event(self._description), CHECKSUM_BYTES)]
+
+    def next_file(self) -> list[Event]:
+        """Begin a file like the last one, which shows a replica that its source is alive."""
+        return [self._rotate(), self.rewrite(Event(self._description), CHECKSUM_BYTES)] if self._description else []
+
+    def rewrite(self, event: Event, checksum_bytes: int = 0) -> Event:
+        """Return an event as the next one of this log; `checksum_bytes` is for one that always has a checksum."""
+        checksum_bytes = checksum_bytes or self._checksum_bytes
+        seconds, kind, _, length, _, flags = HEADER.unpack_from(event.data)
+        self.size += length
+        self._position += length
+        header = HEADER.pack(seconds, kind, SERVER_ID, length, self._position & 0xFFFFFFFF, flags)
+        if event.rest:
+            data = header + event.data[HEADER.size :]
+            return Event(data, _with_new_checksum(data, event.rest))
+        data = header + event.data[HEADER.size : length - checksum_bytes]
+        return Event(data + crc32(data).to_bytes(4, "little")[:checksum_bytes])
+
+    def _rotate(self) -> Event:
+        self._file, self._position = self._file + 1, len(MAGIC)
+        body = struct.pack("<Q", self._position) + f"archive.{self._file:06d}".encode()
+        data = HEADER.pack(0, ROTATE, SERVER_ID, HEADER.size + len(body) + self._checksum_bytes, 0, _ARTIFICIAL) + body
+        return Event(data + crc32(data).to_bytes(4, "little")[: self._checksum_bytes])
+
+
+def _with_new_checksum(data: bytes, rest: Iterable[bytes]) -> Iterator[bytes]:
+    crc, held = crc32(data), b""
+    for chunk in rest:
+        crc = crc32(held, crc)
+        yield held
+        held = chunk
+    yield crc.to_bytes(4, "little")[: len(held)]

@@ -1,0 +1,161 @@
+"""The file of a piece: whole transactions as a binary log, streamed to S3 and back."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import json
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
+from datetime import datetime
+from typing import IO, cast
+
+import zstandard
+
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import DamagedArchive, Piece
+from steps.binlogs.events import (
+    CHUNK_BYTES,
+    MAGIC,
+    PAYLOAD,
+    BinlogReader,
+    CorruptBinlog,
+    Event,
+    Transaction,
+    payload_header,
+)
+from steps.dumps.encryption import Cipher, DecryptionError, Keyring, Readable
+from steps.mysql.gtid import Gtid, GtidSet
+from steps.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
+from steps.s3.download import ObjectStream
+
+PIECE_BYTES = 8 << 20
+"""A piece ends when it has so many bytes of events."""
+
+
+class PieceWriter:
+    """Writes the piece that follows `previous`.
+
+    Attributes:
+        size: bytes of events so far.
+    """
+
+    def __init__(
+        self, archive: Archive, previous: Piece, format_description: bytes, source: str, keyring: Keyring | None
+    ) -> None:
+        self._archive, self._previous, self._source = archive, previous, source
+        key = archive.new_file_key(previous.number + 1)
+        self._cipher = Cipher.new(keyring, key) if keyring else None
+        self._upload = Upload(archive.bucket, key, self._cipher.sealer if self._cipher else None)
+        self._zstd = zstandard.ZstdCompressor(level=1, write_checksum=True).compressobj()
+        self._buffer = bytearray(MAGIC + format_description)
+        self._commits: dict[Gtid, datetime] = {}
+        self.size = self._largest = 0
+
+    def add(self, transaction: Transaction, events: Iterable[Event]) -> None:
+        """Append a transaction. If that fails the piece holds a part of it, and must be aborted."""
+        for event in events:
+            if event.type == PAYLOAD:
+                self._largest = max(self._largest, payload_header(event)[0])
+            self._write(event.data)
+            for chunk in event.rest:
+                self._write(chunk)
+        self._commits[transaction.gtid] = transaction.committed
+        self._largest = max(self._largest, transaction.size)
+        self.size += transaction.size
+
+    def finish(self) -> Piece:
+        """Store the file, then the manifest.
+
+        Raises:
+            ObjectExists: another archiver was first.
+        """
+        self._upload.write(self._zstd.compress(self._buffer) + self._zstd.flush())
+        self._upload.finish()
+        gtids, last_commit = GtidSet.of(self._commits), max(self._commits.values())
+        piece = Piece(
+            number=self._previous.number + 1,
+            known=self._previous.known | gtids,
+            newest=max(self._previous.newest, last_commit),
+            gaps=self._previous.gaps,
+            gtids=gtids,
+            first_commit=min(self._commits.values()),
+            last_commit=last_commit,
+            largest=self._largest,
+            source=self._source,
+            file=self._upload.key,
+            size=self._upload.size,
+            sha256=self._upload.sha256,
+        )
+        try:
+            self._archive.append(piece, self._cipher)
+        except ObjectExists:
+            self._archive.bucket.delete(piece.file)
+            raise
+        return piece
+
+    def abort(self) -> None:
+        """Throw away the parts that were uploaded."""
+        self._upload.abort()
+
+    def _write(self, data: bytes) -> None:
+        self._buffer += data
+        if len(self._buffer) >= CHUNK_BYTES:
+            self._upload.write(self._zstd.compress(self._buffer))
+            self._buffer.clear()
+
+
+def cipher_of(piece: Piece, keyring: Keyring | None) -> Cipher | None:
+    """Return what decrypts a piece; None if it is not encrypted.
+
+    Raises:
+        StepError: its key is not given, or its manifest was changed.
+    """
+    if not piece.stored.get("encryption"):
+        return None
+    cipher = Cipher.of(piece.stored, keyring)
+    cipher.open_manifest(json.dumps(piece.stored).encode())
+    return cipher
+
+
+@contextmanager
+def open_file(bucket: Bucket, piece: Piece, keyring: Keyring | None) -> Iterator[IO[bytes]]:
+    """Yield a piece as the binary log file that `mysqlbinlog` reads.
+
+    Raises:
+        DamagedArchive: it is missing, or not what its manifest says.
+    """
+    try:
+        cipher = cipher_of(piece, keyring)
+        with closing(_CheckedFile(bucket, piece)) as stored:
+            compressed: Readable = cipher.open(piece.file, stored) if cipher else stored
+            plain = zstandard.ZstdDecompressor().stream_reader(cast(IO[bytes], compressed))
+            yield io.BufferedReader(cast(io.RawIOBase, plain), CHUNK_BYTES)
+    except (CorruptBinlog, DecryptionError, ObjectNotFound, zstandard.ZstdError) as error:
+        raise DamagedArchive(
+            f"The archived binlog {piece.file} with {piece.gtids} is damaged: {str(error).rstrip('.')}. Put it back "
+            "from a copy of the bucket, or choose a moment before it or a backup after it."
+        ) from error
+
+
+@contextmanager
+def open_piece(bucket: Bucket, piece: Piece, keyring: Keyring | None) -> Iterator[BinlogReader]:
+    """Yield a reader of a piece's transactions; errors are those of `open_file`."""
+    with open_file(bucket, piece, keyring) as file:
+        file.read(len(MAGIC))
+        yield BinlogReader(file.read)
+
+
+class _CheckedFile(ObjectStream):
+    """A piece's file, whose last bytes come only if its SHA-256 is right."""
+
+    def __init__(self, bucket: Bucket, piece: Piece) -> None:
+        super().__init__(bucket, piece.file)
+        self._expected, self._sha256 = piece.sha256, hashlib.sha256()
+
+    def read(self, size: int, /) -> bytes:
+        data = super().read(size)
+        self._sha256.update(data)
+        if self.offset == self.size and self._sha256.hexdigest() != self._expected:
+            raise CorruptBinlog("its SHA-256 is not that of its manifest")
+        return data

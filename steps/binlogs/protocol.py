@@ -1,0 +1,49 @@
+"""What both ends of the replication protocol need: the request for all transactions but a GTID set."""
+
+from __future__ import annotations
+
+import io
+import struct
+import uuid
+
+from steps.mysql.gtid import GtidSet
+
+COM_BINLOG_DUMP_GTID = 0x1E
+MAX_PACKET = 0xFFFFFF
+"""A packet of this length is continued by the next one."""
+SERVER_ID = 4_294_967_001
+"""What the archive calls itself, as a replica and as a source. The operator counts its servers from 1000 on."""
+
+_THROUGH_GTID = 0x04
+_TAGGED = 1 << 56 | 1
+"""Around the number of sources, in sets with tags (MySQL 8.3 and newer); older servers know only the plain number."""
+
+
+def dump_request(known: GtidSet) -> bytes:
+    """Return the argument of COM_BINLOG_DUMP_GTID."""
+    tagged = any(":" in source for source in known.parts)
+    encoded = struct.pack("<Q", len(known.parts) << 8 | _TAGGED if tagged else len(known.parts))
+    for source, intervals in sorted(known.parts.items()):
+        server, _, tag = source.partition(":")
+        encoded += uuid.UUID(server).bytes + (bytes([len(tag) << 1]) + tag.encode() if tagged else b"")
+        encoded += struct.pack("<Q", len(intervals))
+        encoded += b"".join(struct.pack("<QQ", first, last + 1) for first, last in intervals)
+    return struct.pack("<HIIQI", _THROUGH_GTID, SERVER_ID, 0, 4, len(encoded)) + encoded
+
+
+def parse_dump_request(argument: bytes) -> GtidSet:
+    """Return the transactions that a replica says it has."""
+    (file_name_length,) = struct.unpack_from("<I", argument, 6)
+    stream = io.BytesIO(argument[22 + file_name_length :])
+
+    def integer() -> int:
+        return int.from_bytes(stream.read(8), "little")
+
+    count, parts = integer(), {}
+    tagged = count & _TAGGED == _TAGGED
+    for _ in range((count ^ _TAGGED) >> 8 if tagged else count):
+        source = str(uuid.UUID(bytes=stream.read(16)))
+        if tagged and (tag := stream.read(stream.read(1)[0] >> 1)):
+            source += f":{tag.decode()}"
+        parts[source] = tuple((integer(), integer() - 1) for _ in range(integer()))
+    return GtidSet(parts)

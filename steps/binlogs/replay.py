@@ -1,0 +1,170 @@
+"""Has a primary replicate from the archive, on a channel that is gone afterwards."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from steps.binlogs.feed import ArchiveFeed
+from steps.binlogs.filters import ignored_tables
+from steps.binlogs.plan import RecoveryPlan
+from steps.binlogs.source_server import SourceServer, serve
+from steps.dumps.encryption import Keyring
+from steps.errors import Refused, StepError, Temporary
+from steps.log import progress
+from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.gtid import Gtid, GtidSet
+
+CHANNEL = "tiphys_recovery"
+POLL_SECONDS = 0.1
+CONNECT_SECONDS = 60.0
+STATEMENT_SECONDS = 3600.0
+"""STOP REPLICA waits for the transactions that are being applied."""
+_FOR_CHANNEL = f"FOR CHANNEL '{CHANNEL}'"
+_OF_CHANNEL = f"WHERE channel_name = '{CHANNEL}'"
+_INTERRUPTED = frozenset({1053, 1205, 1213, 1290, 1317, 3100, 3101})
+"""Errors of an applier that are about the moment, not the transaction: shutdown, locks, a primary that stepped down."""
+_AFTER_OTHER_WORKER = 3030
+"""A worker stopped only because an earlier transaction failed."""
+
+
+def executed(connection: Any) -> GtidSet:
+    """Return the transactions that a server has."""
+    return GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
+
+
+def check_limits(connection: Any, plan: RecoveryPlan) -> None:
+    """Refuse a group that would not take the plan's transactions.
+
+    Raises:
+        Refused: one is too large for it, or it is in multi-primary mode.
+    """
+    settings = dict(query(connection, "SHOW GLOBAL VARIABLES LIKE 'group_replication%'"))
+    name = "group_replication_transaction_size_limit"
+    if 0 < (limit := int(settings.get(name, 0))) < plan.largest:
+        raise Refused.because(
+            [
+                f"the archive has a transaction of {plan.largest:,} bytes, and this cluster takes {limit:,} at most. "
+                f"Run set-config with settings={name}=0, then restore again"
+            ]
+        )
+    if settings.get("group_replication_single_primary_mode") == "OFF":
+        raise Refused.because(["the cluster is in multi-primary mode; run set-topology with mode=single-primary"])
+
+
+def replay(host: str, credentials: Credentials, plan: RecoveryPlan, keyring: Keyring | None) -> dict[Gtid, list[str]]:
+    """Apply what a server lacks of a plan's transactions.
+
+    Returns:
+        The transactions that were withheld (`ArchiveFeed.withheld`).
+
+    Raises:
+        Temporary: the server or S3 went away; calling this again goes on.
+        StepError: the server refuses a transaction, or the archive is damaged.
+    """
+    feed = ArchiveFeed(plan, keyring, credentials.user)
+    with session(host, SERVER_PORT, credentials, what="the primary", read_timeout=STATEMENT_SECONDS) as connection:
+        feed.applied = executed(connection)
+        version = query(connection, "SELECT @@version")[0][0]
+        try:
+            with serve(connection.local_address, version, feed) as source, _channel(host, credentials, source, plan):
+                _wait(connection, source, feed)
+        finally:
+            feed.ended.set()
+    return feed.withheld
+
+
+def has_channel(connection: Any) -> bool:
+    """Tell whether a server has the channel of a recovery."""
+    return bool(query(connection, f"SELECT 1 FROM performance_schema.replication_connection_status {_OF_CHANNEL}"))
+
+
+def remove_channel(connection: Any) -> None:
+    """Remove the channel and its relay logs: MySQL Shell lets no server join that has a channel it does not know."""
+    if has_channel(connection):
+        query(connection, f"STOP REPLICA {_FOR_CHANNEL}")
+        query(connection, f"RESET REPLICA ALL {_FOR_CHANNEL}")
+
+
+@contextmanager
+def _channel(host: str, credentials: Credentials, source: SourceServer, plan: RecoveryPlan) -> Iterator[None]:
+    def connect() -> Any:
+        return session(host, SERVER_PORT, credentials, what="the primary", read_timeout=STATEMENT_SECONDS)
+
+    try:
+        with connect() as connection:
+            remove_channel(connection)
+            _start_channel(connection, source, ignored_tables(plan.backup.exclude))
+        yield
+    except BaseException:
+        with suppress(StepError), connect() as connection:  # else the next try removes it
+            remove_channel(connection)
+        raise
+    with connect() as connection:
+        remove_channel(connection)
+
+
+def _start_channel(connection: Any, source: SourceServer, ignored: list[str]) -> None:
+    query(connection, "SET SESSION sql_mode = ''")
+    query(
+        connection,
+        "CHANGE REPLICATION SOURCE TO SOURCE_HOST = %s, SOURCE_PORT = %s, SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1,"
+        f" SOURCE_HEARTBEAT_PERIOD = 0, SOURCE_CONNECT_RETRY = 2, SOURCE_RETRY_COUNT = 60 {_FOR_CHANNEL}",
+        [source.host, source.port],
+    )
+    patterns = ", ".join(["%s"] * len(ignored))
+    query(connection, f"CHANGE REPLICATION FILTER REPLICATE_WILD_IGNORE_TABLE = ({patterns}) {_FOR_CHANNEL}", ignored)
+    login = source.credentials  # given here, the server stores it nowhere
+    query(connection, f"START REPLICA USER = %s PASSWORD = %s {_FOR_CHANNEL}", [login.user, login.password])
+
+
+def _wait(connection: Any, source: SourceServer, feed: ArchiveFeed) -> None:
+    connected_at, total = time.monotonic(), len(feed.remaining)
+    with progress("transactions", total, "transactions") as bar:
+        while feed.remaining:
+            if source.failure:
+                raise source.failure
+            _check_applier(connection)
+            state, error = _status(connection, "connection_status", "service_state, last_error_message")[0]
+            if state == "ON":
+                connected_at = time.monotonic()
+            elif state == "OFF":
+                raise Temporary(f"The primary stopped reading the archive: {error or 'its channel was stopped'}")
+            elif time.monotonic() - connected_at > CONNECT_SECONDS:
+                raise StepError(
+                    f"The primary cannot connect to this step at {source.host}:{source.port} ({error or 'no answer'})."
+                    " Let the NetworkPolicies allow that, then restore again: it goes on where it stopped."
+                )
+            time.sleep(POLL_SECONDS)
+            feed.applied = executed(connection)
+            bar.advance(total - len(feed.remaining) - bar.done)
+
+
+def _status(connection: Any, table: str, columns: str) -> list[tuple[Any, ...]]:
+    rows = query(connection, f"SELECT {columns} FROM performance_schema.replication_{table} {_OF_CHANNEL}")
+    if not rows:
+        raise Temporary(f"The replication channel {CHANNEL} was removed while it was in use.")
+    return rows
+
+
+def _check_applier(connection: Any) -> None:
+    """Raise why the applier has stopped, if it has."""
+    if _status(connection, "applier_status", "service_state")[0][0] == "ON":
+        return
+    columns = "last_error_number, last_error_message"
+    errors = sorted(
+        _status(connection, "applier_status_by_worker", f"last_error_timestamp, {columns}, applying_transaction"),
+        key=lambda row: str(row[0]),
+    ) + _status(connection, "applier_status_by_coordinator", f"0, {columns}, processing_transaction")
+    failures = [row[1:] for row in errors if row[1] and row[1] != _AFTER_OTHER_WORKER]
+    number, message, gtid = failures[0] if failures else (0, "its channel was stopped", "")
+    message = re.sub(r"(?is)(IDENTIFIED )(?:WITH|BY).*", r"\1...", message)  # it quotes the statement: no hashes
+    if not number or number in _INTERRUPTED:
+        raise Temporary(f"The primary stopped applying the archive: {message}")
+    raise StepError(
+        f"The server refuses transaction {gtid} (error {number}): {message.rstrip('.')}. All before it is applied. "
+        f"Restore again, which goes on from here: add {gtid} to skip-gtid, or end with before-gtid={gtid}."
+    )

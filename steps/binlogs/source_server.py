@@ -1,0 +1,197 @@
+"""As much of a MySQL server as a replica needs of its source: TLS, a login, a few variables, and the binlog dump."""
+
+from __future__ import annotations
+
+import errno
+import hashlib
+import hmac
+import secrets
+import socket
+import ssl
+import struct
+import tempfile
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime, timedelta
+from socketserver import BaseRequestHandler, ThreadingTCPServer
+
+from steps.binlogs.events import CHUNK_BYTES, Event
+from steps.binlogs.protocol import COM_BINLOG_DUMP_GTID, MAX_PACKET, SERVER_ID, parse_dump_request
+from steps.mysql.connection import Credentials
+from steps.mysql.gtid import GtidSet
+
+PORT = 3307
+"""What NetworkPolicies open. Where it is taken, as on the local platform with two restores, any free one serves."""
+LOGIN_SECONDS = 30.0
+
+Feed = Callable[[GtidSet], Iterable[Event | None]]
+"""Gives the events for a replica that has a GTID set; None means a pause, before which all is sent."""
+
+_COM_QUIT, _COM_QUERY = 0x01, 0x03
+_CLIENT_SSL = 0x800
+_CAPABILITIES = 0x1 | 0x200 | _CLIENT_SSL | 0x2000 | 0x8000 | 0x80000
+"""Long passwords, protocol 4.1, TLS, transactions, a scrambled password, authentication plugins."""
+_OK, _EOF, _FAST_AUTH_OK = b"\0\0\0\2\0\0\0", b"\xfe\0\0\2\0", b"\1\3"
+_TEXT_COLUMN = b"\3def\0\0\0\1v\0\x0c" + struct.pack("<HIBHBxx", 255, 1024, 0xFD, 0, 0)
+
+
+class SourceServer(ThreadingTCPServer):
+    """Serves a feed to whoever knows `credentials`, which are new for each server.
+
+    Attributes:
+        failure: what the feed raised.
+    """
+
+    daemon_threads = allow_reuse_address = True
+
+    def __init__(self, host: str, port: int, version: str, feed: Feed) -> None:
+        self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        super().__init__((host, port), _Session)
+        self.host, self.port, self.version, self.feed = host, self.server_address[1], version, feed
+        self.credentials = Credentials("archive", secrets.token_hex(16))  # replicas take 32 characters at most
+        self.uuid, self.tls = uuid.uuid4(), _tls_context()
+        self.failure: Exception | None = None
+
+
+@contextmanager
+def serve(host: str, version: str, feed: Feed) -> Iterator[SourceServer]:
+    """Run a source at one of this machine's addresses, which claims to be MySQL `version`."""
+    try:
+        server = SourceServer(host, PORT, version, feed)
+    except OSError as error:
+        if error.errno != errno.EADDRINUSE:
+            raise
+        server = SourceServer(host, 0, version, feed)
+    with server:
+        threading.Thread(target=server.serve_forever, args=(0.02,), name="binlog source", daemon=True).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+
+
+class _Session(BaseRequestHandler):
+    server: SourceServer
+    request: socket.socket
+
+    def handle(self) -> None:
+        self._sequence, self._output = 0, bytearray()
+        self.request.settimeout(LOGIN_SECONDS)
+        self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with suppress(OSError):  # the replica connects again, or its channel tells why not
+            if not self._log_in():
+                return self._send(_error(1045, "Access denied"))
+            while (command := self._receive()) and command[0] != _COM_QUIT:
+                if command[0] == COM_BINLOG_DUMP_GTID:
+                    return self._dump(parse_dump_request(command[1:]))
+                self._send(*(self._answer(command[1:].decode()) if command[0] == _COM_QUERY else [_OK]))
+
+    def finish(self) -> None:
+        self.request.close()
+
+    def _log_in(self) -> bool:
+        """Do the fast path of caching_sha2_password, within TLS."""
+        nonce = secrets.token_urlsafe(15).encode()
+        high, low = divmod(_CAPABILITIES, 1 << 16)
+        details = struct.pack("<xI8sxHBHHB10x12sx", 1, nonce[:8], low, 255, 2, high, len(nonce) + 1, nonce[8:])
+        self._send(b"\x0a" + self.server.version.encode() + details + b"caching_sha2_password\0")
+        if not int.from_bytes(self._receive()[:4], "little") & _CLIENT_SSL:
+            return False
+        self.request = self.server.tls.wrap_socket(self.request, server_side=True)
+        scramble = self._receive()[32:].partition(b"\0")[2][1:33]
+        hashed = hashlib.sha256(self.server.credentials.password.encode()).digest()
+        mask = hashlib.sha256(hashlib.sha256(hashed).digest() + nonce).digest()
+        if not hmac.compare_digest(scramble, bytes(a ^ b for a, b in zip(hashed, mask, strict=True))):
+            return False
+        self._send(_FAST_AUTH_OK, _OK)
+        return True
+
+    def _answer(self, sql: str) -> list[bytes]:
+        """Answer what the receiver thread of MySQL 9.7 was seen to ask."""
+        if sql.upper().startswith("SET "):
+            return [_OK]
+        values = {
+            "UNIX_TIMESTAMP": int(time.time()),
+            "SERVER_ID": SERVER_ID,
+            "SERVER_UUID": self.server.uuid,
+            "GTID_MODE": "ON",
+            "BINLOG_CHECKSUM": "NONE",  # until a format description says otherwise
+        }
+        for name, value in values.items():
+            if name in sql.upper():
+                return [b"\1", _TEXT_COLUMN, _EOF, bytes([len(str(value))]) + str(value).encode(), _EOF]
+        return [_error(1193, "Unknown system variable")]
+
+    def _dump(self, known: GtidSet) -> None:
+        self.request.settimeout(None)
+        try:
+            for event in self.server.feed(known):
+                if event is not None and event.rest:
+                    self._queue_long(event)
+                elif event is not None:
+                    self._queue(b"\0" + event.data)
+                if event is None or len(self._output) >= CHUNK_BYTES // 8:
+                    self._send()
+        except OSError:
+            raise
+        except Exception as error:  # whoever waits for the replica raises it
+            self.server.failure = error
+
+    def _queue_long(self, event: Event) -> None:
+        packet = bytearray(b"\0" + event.data)
+        for chunk in event.rest:
+            packet += chunk
+            if len(packet) >= MAX_PACKET:
+                self._send(packet[:MAX_PACKET])
+                del packet[:MAX_PACKET]
+        self._queue(packet)
+
+    def _queue(self, payload: bytes | bytearray) -> None:
+        self._output += (len(payload) | self._sequence % 256 << 24).to_bytes(4, "little")
+        self._output += payload
+        self._sequence += 1
+
+    def _send(self, *payloads: bytes | bytearray) -> None:
+        for payload in payloads:
+            self._queue(payload)
+        self.request.sendall(self._output)
+        self._output = bytearray()
+
+    def _receive(self) -> bytes:
+        header = self._exactly(4)
+        self._sequence = header[3] + 1
+        return self._exactly(int.from_bytes(header[:3], "little"))
+
+    def _exactly(self, size: int) -> bytes:
+        data = b""
+        while len(data) < size:
+            if not (part := self.request.recv(size - len(data))):
+                raise ConnectionResetError
+            data += part
+        return data
+
+
+def _error(number: int, message: str) -> bytes:
+    return struct.pack("<BH", 0xFF, number) + f"#HY000{message}".encode()
+
+
+def _tls_context() -> ssl.SSLContext:
+    """Return a context with a new self-signed certificate, such as MySQL servers make for themselves."""
+    from cryptography import x509
+    from cryptography.hazmat.primitives import hashes
+    from cryptography.hazmat.primitives.asymmetric import ec
+    from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat
+
+    key, password, now = ec.generate_private_key(ec.SECP256R1()), secrets.token_hex().encode(), datetime.now(UTC)
+    name = x509.Name.from_rfc4514_string("CN=Tiphys binlog archive")
+    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
+    certificate = builder.not_valid_before(now).not_valid_after(now + timedelta(days=30)).sign(key, hashes.SHA256())
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    with tempfile.NamedTemporaryFile(buffering=0) as file:  # the ssl module reads keys from files only
+        file.write(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(password)))
+        file.write(certificate.public_bytes(Encoding.PEM))
+        context.load_cert_chain(file.name, password=password)
+    return context

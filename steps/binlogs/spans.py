@@ -1,0 +1,49 @@
+"""Which backups a history continues, and from when to when each can be recovered. Only GTID sets decide."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from steps.binlogs.archive import Extent
+from steps.binlogs.documents import Gap, History, iso
+from steps.dumps.catalog import Backup
+from steps.mysql.gtid import GtidSet
+
+
+@dataclass(frozen=True)
+class Span:
+    """The moments that one backup and the archive lead to; `gap` is what ends them early."""
+
+    begin: datetime
+    end: datetime
+    gap: Gap | None = None
+
+    def __str__(self) -> str:
+        return f"{iso(self.begin)} to {iso(self.end)}"
+
+
+def gtids_of(backup: Backup) -> GtidSet:
+    """Return the transactions that a backup holds."""
+    return GtidSet.parse(backup.gtid_executed)
+
+
+def belongs_to(backup: Backup, history: History) -> bool:
+    """Tell whether a backup is of a history's cluster, and more than a copy of chosen tables."""
+    return (
+        (backup.namespace, backup.cluster) == (history.namespace, history.cluster)
+        and not backup.include
+        and backup.begin >= history.created
+        and history.group in backup.gtid_executed
+    )
+
+
+def span_of(backup: Backup, extent: Extent) -> Span | None:
+    """Return how far the archive leads from a backup; None if it begins after it, or has not reached it."""
+    held = gtids_of(backup)
+    within = held.contains(extent.first.before) and extent.last.known.contains(held)
+    if not (within and belongs_to(backup, extent.archive.history)):
+        return None
+    gap = next((gap for gap in extent.last.gaps if not held.contains(gap.gtids)), None)
+    begin = backup.begin + timedelta(seconds=1)  # a backup notes its moment in whole seconds
+    return Span(begin, max(begin, gap.after if gap else extent.complete_until), gap)

@@ -1,0 +1,165 @@
+"""A point-in-time recovery: the backup, then the archive's transactions. It goes on wherever it was stopped."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Mapping
+from dataclasses import asdict, replace
+from typing import Any
+
+from steps.binlogs.documents import iso
+from steps.binlogs.plan import RecoveryPlan
+from steps.binlogs.recovery_state import RecoveryState, read_recovery
+from steps.binlogs.replay import check_limits, executed, remove_channel, replay
+from steps.binlogs.spans import gtids_of
+from steps.dumps.encryption import Keyring
+from steps.dumps.layout import backup_prefix
+from steps.dumps.metadata import NEVER_RESTORED, read_plan
+from steps.dumps.scope import read_existing_objects
+from steps.dumps.source import S3Source
+from steps.errors import Refused, Temporary
+from steps.log import log
+from steps.mysql.connection import query
+from steps.mysql.gtid import GtidSet
+from steps.restore.foreign_dumps import log_disabled_events
+from steps.restore.gtids import take_over
+from steps.restore.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
+from steps.restore.rows import Target
+
+LOCK = "tiphys.recovery"
+SETTINGS: Mapping[str, str | int] = {"event_scheduler": "OFF", "replica_parallel_workers": 16}
+"""While it lasts. What events did is in the archive, so they must not run too. Workers mostly wait for the disk and
+the group, and many of them commit together."""
+
+
+def recover(
+    target: Target, plan: RecoveryPlan, *, workflow: str = "", invisible_key: bool = False, parallel: int = 4
+) -> RestoreOutputs:
+    """Bring an empty cluster to a plan's target, or go on with its unfinished recovery.
+
+    Raises:
+        Refused: the cluster is not empty, cannot take the plan, or is beyond its target. Nothing was changed.
+        StepError: backup or archive is damaged, or the server refuses a transaction.
+        Temporary: S3 or the server is not there; calling this again goes on.
+    """
+    source = S3Source(plan.archive.bucket, backup_prefix(plan.backup.name))
+    with target.session() as connection:
+        if not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
+            raise Temporary("Another recovery works on this cluster now: let it end, then run this one again.")
+        state = read_recovery(connection)
+        if state and state.done and workflow and state.workflow == workflow:
+            return RestoreOutputs(**state.outputs)
+        check_limits(connection, plan)
+        if state is None or state.done:
+            state = _begin(connection, source, plan, workflow, invisible_key)
+        _configure(target, {name: SETTINGS[name] for name in state.settings})
+        _check_progress(connection, plan, state)
+        if not state.outputs:
+            loaded = restore_from(
+                source,
+                target,
+                name=plan.backup.name,
+                only=[],
+                must_be_empty=True,
+                take_gtids=True,
+                invisible_key=invisible_key,
+                parallel=parallel,
+                workflow=state.workflow or LOCK,
+            )
+            state.outputs = asdict(loaded)
+            state.save(connection)
+        outputs = _replay(connection, target, plan, state)
+        _configure(target, state.settings)
+        state.outputs, state.workflow, state.done = asdict(outputs), workflow, True
+        state.save(connection)
+    log("recovery-finished", last_gtid=outputs.last_gtid, committed=outputs.last_committed, next=outputs.next_gtid)
+    return outputs
+
+
+def begun_backup(target: Target) -> str:
+    """Return the backup of a cluster's unfinished recovery; empty if it has none."""
+    with target.session() as connection:
+        state = read_recovery(connection)
+    return state.backup if state and not state.done else ""
+
+
+def _begin(connection: Any, source: S3Source, plan: RecoveryPlan, workflow: str, invisible_key: bool) -> RecoveryState:
+    """Check the cluster, and note what is going to be changed."""
+    advice = "Name a new cluster and set create=true"
+    if schemas := sorted(read_existing_objects(connection).schemas - set(NEVER_RESTORED)):
+        raise Refused.because(
+            [f"a recovery needs an empty cluster, and this one has {', '.join(schemas[:20])}. {advice}"]
+        )
+    if _beyond_backup(connection, plan):
+        raise Refused.because([f"this cluster has had transactions of the archive, and would skip them now. {advice}"])
+    dump = read_plan(source, [], ())
+    check_tables(dump.tables, invisible_key)
+    check_server(connection, dump)
+    before = {name: query(connection, f"SELECT @@global.{name}")[0][0] for name in SETTINGS}
+    settings = {name: value for name, value in before.items() if value != "DISABLED"}
+    state = RecoveryState(backup=plan.backup.name, workflow=workflow, settings=settings)
+    state.save(connection)
+    return state
+
+
+def _beyond_backup(connection: Any, plan: RecoveryPlan) -> GtidSet:
+    """Return the archive's transactions that a server has, and the backup has not."""
+    return (executed(connection) & plan.archive.extent().last.known) - gtids_of(plan.backup)
+
+
+def _check_progress(connection: Any, plan: RecoveryPlan, state: RecoveryState) -> None:
+    """Refuse to go on where an earlier run has done what this plan does not want."""
+    skipped = GtidSet.parse(state.skipped)
+    if state.backup != plan.backup.name:
+        done = f"began with backup {state.backup}, not {plan.backup.name}"
+    elif unwanted := _beyond_backup(connection, plan) - plan.gtids - skipped:
+        done = f"has applied {unwanted} already"
+    elif lacking := skipped & plan.gtids:
+        done = f"has left out {lacking}"
+    else:
+        return
+    raise Refused.because([f"the unfinished recovery of this cluster {done}. Run it as before, or use a new cluster"])
+
+
+def _configure(target: Target, settings: Mapping[str, str | int]) -> None:
+    """Set variables on all members, any of which may become the primary, and remove what a killed run left there."""
+    for host in (target.host, *target.others):
+        try:
+            with replace(target, host=host).session() as connection:
+                remove_channel(connection)
+                for name, value in settings.items():
+                    query(connection, f"SET GLOBAL {name} = %s", [value])
+        except Temporary as error:
+            if host == target.host:
+                raise
+            log("warning-given", message=f"{error}. Run check-cluster when it is back.")
+
+
+def _replay(connection: Any, target: Target, plan: RecoveryPlan, state: RecoveryState) -> RestoreOutputs:
+    started = time.monotonic()
+    # Before the replay: a later run must not apply them out of order.
+    state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
+    state.save(connection)
+    withheld = replay(target.host, target.credentials, plan, Keyring.read(os.environ))
+    lost = {f"change of account {user} ({gtid})" for gtid, users in withheld.items() for user in users}
+    state.missing = sorted({*state.missing, *lost})
+    state.save(connection)
+    if withheld:
+        log("account-changes-skipped", gtids=str(GtidSet.of(withheld)), missing=state.missing)
+    take_over(target, str(plan.skipped | GtidSet.of(withheld)))
+    disabled = log_disabled_events(connection, why="a replica switches off the events that it creates or alters")
+    loaded = RestoreOutputs(**state.outputs)
+    missing = ", ".join(filter(None, [loaded.missing_objects, *state.missing]))
+    return replace(
+        loaded,
+        seconds=round(loaded.seconds + time.monotonic() - started, 3),
+        verdict="incomplete" if missing else "complete",
+        missing_objects=missing,
+        transactions=len(plan.gtids),
+        last_gtid=str(plan.last.gtid) if plan.last else "",
+        last_committed=iso(plan.last.time) if plan.last else "",
+        next_gtid=str(plan.following.gtid) if plan.following else "",
+        next_committed=iso(plan.following.time) if plan.following else "",
+        disabled_events=",".join(disabled),
+    )

@@ -1,0 +1,95 @@
+"""The options of a point-in-time recovery, and the plan that they lead to."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime
+from typing import Any
+
+from steps.binlogs.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
+from steps.binlogs.values import parse_gtid, parse_gtids, parse_moment
+from steps.declare import option
+from steps.dumps.catalog import find_backup, read_catalog
+from steps.dumps.encryption import Keyring
+from steps.errors import BadParameters
+from steps.log import log
+from steps.parameters import Text
+from steps.restore.foreign_dumps import is_foreign
+from steps.s3.bucket import Bucket
+
+MOMENT = Text("a time such as 2026-12-18T10:00:00+09:00, or latest", "A-Za-z0-9:.+ -", 60)
+GTIDS = Text("a GTID such as UUID:42", "A-Za-z0-9_:, -", 4000)
+ARCHIVER_SECONDS = 20.0
+"""How long to wait for an archiver to reach a target of a moment ago."""
+
+
+def recovery_options(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the options that say where a recovery ends."""
+    for name, kind, text in (
+        ("--skip-gtid", GTIDS, "Replay the binlog archive without these transactions (a GTID set)."),
+        ("--before-gtid", GTIDS, "Replay the binlog archive, and stop just before this transaction."),
+        ("--until-gtid", GTIDS, "Replay the binlog archive, and stop just after this transaction."),
+        (
+            "--until",
+            MOMENT,
+            "Replay the binlog archive up to this time, with its zone (2026-12-18T10:00:00+09:00), or latest: to "
+            "its end. backup=latest then means the newest backup before that.",
+        ),
+    ):
+        function = option(name, type=kind, default=None, help=text)(function)
+    return function
+
+
+def parse_target(
+    until: str | None, until_gtid: str | None, before_gtid: str | None, skip_gtid: str | None, *, partial: bool = False
+) -> RecoveryTarget | None:
+    """Return the target that the options name; None for a restore of the backup alone.
+
+    Raises:
+        BadParameters: a value cannot be read, two contradict each other, or the restore is `partial`.
+    """
+    if not (until or until_gtid or before_gtid or skip_gtid):
+        return None
+    if len(list(filter(None, (until, until_gtid, before_gtid)))) > 1:
+        raise BadParameters("until, until-gtid and before-gtid each say where to stop: give only one of them")
+    if partial:
+        raise BadParameters(
+            "A point-in-time recovery brings back a whole cluster, so it takes no schemas, tables or replace. Recover "
+            "into a new cluster, back that up, and restore the tables from that backup."
+        )
+    moment = parse_moment("until", until) if until and until.strip().lower() != "latest" else None
+    if moment and (moment - datetime.now(UTC)).total_seconds() > ARCHIVER_SECONDS:
+        raise BadParameters(f"until={until} is in the future: check its zone, or give until=latest")
+    return RecoveryTarget(
+        until=moment,
+        until_gtid=parse_gtid("until-gtid", until_gtid) if until_gtid else None,
+        before_gtid=parse_gtid("before-gtid", before_gtid) if before_gtid else None,
+        skip=parse_gtids("skip-gtid", skip_gtid or ""),
+    )
+
+
+def find_plan(bucket: Bucket, backup: str, cluster: str, namespace: str, target: RecoveryTarget) -> RecoveryPlan:
+    """Plan a recovery from the backup of a name, or for ``latest`` from the best one of a cluster.
+
+    Raises:
+        StepError: there is no such backup, or no way from it to the target.
+    """
+    catalog = read_catalog(bucket, leftovers=False)
+    named = [one for one in catalog.backups if one.name == backup]
+    if not (backups := catalog.latest(cluster, namespace) if backup == "latest" else named):
+        if not is_foreign(backup):
+            find_backup(bucket, backup, cluster, namespace)  # says which there are
+        raise BadParameters(f"{backup} is no backup of Tiphys, so no binlog archive continues it: use backup=latest")
+    deadline = time.monotonic() + ARCHIVER_SECONDS
+    while True:
+        try:
+            plan = plan_recovery(bucket, backups, target, Keyring.read(os.environ))
+        except NotArchivedYet:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(1)
+        else:
+            log("recovery-planned", backup=plan.backup.name, transactions=len(plan.gtids), gtids=str(plan.gtids))
+            return plan

@@ -1,0 +1,92 @@
+"""A real group whose transactions a real archiver copies to a bucket."""
+
+import os
+import threading
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from datetime import UTC, datetime
+
+from backup_server import alone, wait_for_a_free_name
+from mysql_group import GROUP, ROOT
+from platform_help import eventually
+
+from steps.archive_binlogs.account import account_for, create_account
+from steps.archive_binlogs.archiver import Archiver
+from steps.archive_binlogs.history import history_of, open_history
+from steps.archive_binlogs.members import read_logs
+from steps.archive_binlogs.monitor import Monitor
+from steps.backup.step import back_up
+from steps.binlogs.plan import RecoveryTarget, plan_recovery
+from steps.binlogs.replay import executed
+from steps.dumps.catalog import read_catalog
+from steps.dumps.encryption import Keyring
+from steps.dumps.server_schema import Selection
+from steps.mysql.connection import query, session
+
+
+def sql(server, *statements):
+    """Run statements in one session; return the rows of the last."""
+    with session(server.address, 3306, ROOT, read_timeout=200) as connection:
+        return [query(connection, statement) for statement in statements][-1]
+
+
+class Archived:
+    """Servers of one group, the primary first, as a cluster with a name and a history of its own."""
+
+    def __init__(self, servers, bucket):
+        self.primary, self.bucket, self.name = servers[0], bucket, f"c{uuid.uuid4().hex[:8]}"
+        self.addresses = {f"{self.name}-{number}": server.address for number, server in enumerate(servers)}
+        self.account = account_for(ROOT, "uid")
+        with session(self.primary.address, 3306, ROOT) as connection:
+            create_account(connection, self.account)
+        for server in servers:
+            sql(server, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{self.executed()}')")
+        created = datetime.now(UTC).isoformat(timespec="seconds")
+        metadata = {"namespace": "tiphys", "name": self.name, "uid": "uid", "creationTimestamp": created}
+        history = history_of({"metadata": metadata}, GROUP, ROOT.user)
+        self.archive = open_history(bucket, history, read_logs(self.addresses, self.account))
+
+    @property
+    def keyring(self):
+        return Keyring.read(os.environ)
+
+    def executed(self):
+        with session(self.primary.address, 3306, ROOT) as connection:
+            return executed(connection)
+
+    def commit(self, *statements):
+        """Run statements on the primary; return their GTID set."""
+        before = self.executed()
+        sql(self.primary, *statements)
+        return self.executed() - before
+
+    def back_up(self, **selection):
+        if read_catalog(self.bucket).of(self.name, "tiphys"):
+            wait_for_a_free_name()
+        chosen = Selection(exclude_users=(ROOT.user,), **selection)
+        topology = alone(self.primary.address, self.name)
+        return back_up(topology, ROOT, self.bucket, "tiphys", chosen, parallel=1, keyring=self.keyring)[0].name
+
+    @contextmanager
+    def archiving(self, max_lag=1.0):
+        """Run an archiver during the block, and after it until it has everything."""
+        monitor, ended = Monitor(lambda: self.addresses, self.account, GROUP), threading.Event()
+        archiver = Archiver(self.archive, monitor, self.account, self.keyring, max_lag)
+        with ThreadPoolExecutor(1) as pool:
+            running = pool.submit(archiver.run, ended.is_set)
+            try:
+                yield archiver
+                wanted = self.executed()
+                eventually(lambda: running.done() or self.archive.extent().last.known.contains(wanted))
+            finally:
+                ended.set()
+                running.result()
+
+    def catch_up(self):
+        with self.archiving(max_lag=0.5):
+            pass
+
+    def plan(self, **target):
+        backups = read_catalog(self.bucket).latest(self.name, "tiphys")
+        return plan_recovery(self.bucket, backups, RecoveryTarget(**target), self.keyring)

@@ -1,0 +1,196 @@
+"""From a real group through the archive into a real server, whose server id is that of the group's primary."""
+
+import base64
+import os
+import subprocess
+from datetime import UTC, datetime
+
+import pytest
+import zstandard
+from backup_server import lone_server, test_address, versity_bucket, wait_for_a_free_name
+from binlog_help import Archived, sql
+from mysql_group import ROOT, as_new
+
+from steps.binlogs import feed
+from steps.binlogs.documents import DamagedArchive
+from steps.errors import Refused, StepError
+from steps.mysql.gtid import GtidSet
+from steps.restore.recovery import recover
+from steps.restore.rows import Target
+from tiphys.local.mysql import packages
+
+
+@pytest.fixture(scope="module")
+def bucket(versitygw, tmp_path_factory):
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 41)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def second_server(tmp_path_factory):
+    with lone_server(tmp_path_factory.mktemp("copy"), test_address(96, 42)) as made:
+        yield made
+        made.kill()
+
+
+@pytest.fixture
+def copy(second_server, server):
+    as_new(second_server)
+    sql(
+        second_server,
+        "RESET BINARY LOGS AND GTIDS",
+        f"SET GLOBAL server_id={server.server_id}, GLOBAL event_scheduler=ON",
+    )
+    return second_server
+
+
+@pytest.fixture
+def shop(server, bucket):
+    as_new(server)
+    cluster = Archived([server], bucket)
+    cluster.commit("CREATE SCHEMA shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY, note LONGBLOB)", order(1))
+    return cluster
+
+
+def order(number):
+    return f"INSERT INTO shop.orders (id) VALUES ({number})"
+
+
+def orders(server):
+    return [number for (number,) in sql(server, "SELECT id FROM shop.orders ORDER BY id")]
+
+
+def recover_into(copy, cluster, **target):
+    cluster.catch_up()
+    return recover(Target(copy.address, ROOT), cluster.plan(**target))
+
+
+def channels(server):
+    return sql(server, "SELECT channel_name FROM mysql.slave_master_info")
+
+
+@pytest.mark.parametrize("way", ["until", "until_gtid", "before_gtid"])
+def test_a_recovery_ends_just_before_the_mistake_and_takes_the_backup_before_it(shop, copy, way):
+    older = shop.back_up()
+    wait_for_a_free_name()
+    (last,) = shop.commit(order(2))
+    moment = datetime.now(UTC)
+    (mistake,) = shop.commit("DROP TABLE shop.orders")
+    shop.back_up()
+    done = recover_into(copy, shop, **{way: {"until": moment, "until_gtid": last, "before_gtid": mistake}[way]})
+    assert orders(copy) == [1, 2]
+    assert (done.backup, done.last_gtid, done.next_gtid) == (older, str(last), str(mistake))
+    assert datetime.fromisoformat(done.last_committed) < moment < datetime.fromisoformat(done.next_committed)
+    assert not channels(copy)
+
+
+def test_what_clashes_with_a_skipped_transaction_is_named_and_a_second_run_goes_on(shop, copy):
+    shop.back_up()
+    applied = shop.commit(order(2))
+    mistake = shop.commit("DROP TABLE shop.orders")
+    repair = shop.commit("CREATE TABLE shop.orders (id INT PRIMARY KEY, note LONGBLOB)")
+    shop.commit(order(3))
+    with pytest.raises(StepError, match=f"already exists.*add {repair} to skip-gtid"):
+        recover_into(copy, shop, skip=mistake)
+    assert not channels(copy)
+    with pytest.raises(Refused, match=f"has applied {applied} already"):
+        recover_into(copy, shop, skip=mistake | repair | applied)
+    recover_into(copy, shop, skip=mistake | repair)
+    assert orders(copy) == [1, 2, 3]
+    ((gtids, scheduler),) = sql(copy, "SELECT @@gtid_executed, @@event_scheduler")
+    assert GtidSet.parse(gtids).contains(shop.executed()) and scheduler == "ON"
+
+
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_tagged_compressed_and_large_transactions_of_several_files_come_back(shop, copy, monkeypatch, encrypted):
+    monkeypatch.setenv("TIPHYS_BACKUP_KEY", base64.b64encode(os.urandom(32)).decode() if encrypted else "")
+    monkeypatch.setattr(feed, "AHEAD_BYTES", 0)
+    monkeypatch.setattr(feed, "KEEPALIVE_SECONDS", 0)
+    shop.commit("SET gtid_next = 'AUTOMATIC:early'", order(2))
+    shop.back_up()
+    shop.commit("SET gtid_next = 'AUTOMATIC:mysqlsh'", order(3), "FLUSH BINARY LOGS", order(4))
+    shop.catch_up()
+    shop.commit("SET binlog_transaction_compression = ON", "INSERT INTO shop.orders VALUES (5, REPEAT('x', 19000000))")
+    shop.commit("INSERT INTO shop.orders VALUES (6, REPEAT(RANDOM_BYTES(1000), 18000))", order(7))
+    shop.commit("SET GLOBAL binlog_checksum = NONE", order(8), "SET GLOBAL binlog_checksum = CRC32", order(9))
+    assert recover_into(copy, shop).transactions == 7
+    assert orders(copy) == list(range(1, 10))
+    assert sql(copy, "CHECKSUM TABLE shop.orders") == sql(shop.primary, "CHECKSUM TABLE shop.orders")
+    assert shop.plan().largest > 19_000_000
+    assert shop.bucket.get(shop.archive.extent().last.file).startswith(zstandard.FRAME_HEADER) != encrypted
+
+
+def test_the_old_clusters_own_schemas_and_accounts_and_excluded_tables_stay_behind(shop, copy):
+    shop.commit("CREATE TABLE shop.web_log (id INT PRIMARY KEY)", "CREATE TABLE shop.weblog (id INT PRIMARY KEY)")
+    shop.commit("CREATE SCHEMA tiphys", "CREATE USER mysql_innodb_cluster_1001, mysqlrouter")
+    shop.back_up(exclude=("*_log",))
+    shop.commit("BEGIN", "INSERT INTO shop.web_log VALUES (1)", "INSERT INTO shop.weblog VALUES (1)", "COMMIT")
+    shop.commit("DROP SCHEMA tiphys", "DELETE FROM mysql_innodb_cluster_metadata.instances")
+    shop.commit("drop user if exists mysql_innodb_cluster_1001", "ALTER USER root COMMENT 'old'")
+    shop.commit("CREATE USER app", "GRANT SELECT ON shop.* TO app", "CREATE PROCEDURE shop.p() SELECT 7")
+    both = shop.commit("GRANT INSERT ON shop.* TO app, mysqlrouter")
+    done = recover_into(copy, shop)
+    assert sql(copy, "TABLE shop.weblog") == [(1,)] and sql(copy, "SHOW CREATE PROCEDURE shop.p")
+    assert sql(copy, "SHOW GRANTS FOR app")[1] == ("GRANT SELECT ON `shop`.* TO `app`@`%`",)
+    assert "old" not in sql(copy, "SHOW CREATE USER root")[0][0]
+    assert (done.verdict, done.missing_objects) == ("incomplete", f"change of account app ({both})")
+
+
+def test_a_gap_is_refused_by_name_and_bars_only_the_way_through_it(shop, copy):
+    shop.back_up()
+    wait_for_a_free_name()
+    (before,) = shop.commit(order(2))
+    shop.catch_up()
+    lost = shop.commit(order(3), "FLUSH BINARY LOGS")
+    while len(files := sql(shop.primary, "SHOW BINARY LOGS")) > 1:  # until the archiver's dump thread has ended
+        sql(shop.primary, f"PURGE BINARY LOGS TO '{files[-1][0]}'")
+    shop.commit(order(4))
+    with pytest.raises(Refused, match=f"has a gap after backup .*: {lost} "):
+        recover_into(copy, shop)
+    (gap,) = shop.archive.extent().last.gaps
+    assert shop.plan(until=gap.after).last.gtid == before
+    with pytest.raises(Refused, match="has a gap"):
+        shop.plan(until=gap.after + datetime.resolution)
+    shop.back_up()
+    shop.commit(order(5))
+    recover_into(copy, shop)
+    assert orders(copy) == [1, 2, 3, 4, 5]
+
+
+def test_a_cluster_that_cannot_take_the_recovery_is_left_as_it_is(shop, copy):
+    shop.back_up()
+    shop.commit(order(2))
+    sql(copy, "SET GLOBAL group_replication_transaction_size_limit = 100")
+    with pytest.raises(Refused, match="takes 100 at most"):
+        recover_into(copy, shop)
+    sql(copy, "SET GLOBAL group_replication_transaction_size_limit = DEFAULT", "CREATE SCHEMA crm")
+    with pytest.raises(Refused, match="this one has crm"):
+        recover_into(copy, shop)
+    assert not {("shop",), ("tiphys",)} & set(sql(copy, "SHOW SCHEMAS"))
+    shop.commit("DROP SCHEMA shop")
+    with pytest.raises(Refused, match="would skip them"):
+        recover_into(shop.primary, shop)
+
+
+def test_a_damaged_or_missing_file_is_named(shop, copy):
+    shop.back_up()
+    shop.catch_up()
+    shop.commit(order(2))
+    shop.catch_up()
+    piece = shop.archive.extent().last
+    shop.bucket.put(piece.file, shop.bucket.get(piece.file)[::-1])
+    with pytest.raises(DamagedArchive, match=f"{piece.file} .*SHA-256"):
+        recover_into(copy, shop)
+    shop.bucket.delete(piece.file)
+    with pytest.raises(DamagedArchive, match=f"{piece.gtids} are missing"):
+        shop.plan()
+
+
+def test_mysqlbinlog_reads_a_piece(shop, tmp_path):
+    gtid = shop.commit(order(4711))
+    shop.catch_up()
+    stored = shop.bucket.get(shop.archive.extent().last.file)
+    (tmp_path / "piece").write_bytes(zstandard.ZstdDecompressor().decompressobj().decompress(stored))
+    command = packages.find().command("mysqlbinlog", "--verify-binlog-checksum", "-v", str(tmp_path / "piece"))
+    text = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    assert f"GTID_NEXT= '{gtid}'" in text and "@1=4711" in text
