@@ -2,7 +2,7 @@
 
 It is an overlay of its own, so that a cluster which GitHub has nothing to do with has no endpoint for it. GitHub tells
 of this event to GitHub Apps alone, and no webhook of a repository can subscribe to it (github/docs,
-src/webhooks/data/fpt/repository_dispatch.json: availability). So a person registers an App, as docs/github.md says.
+src/webhooks/data/fpt/repository_dispatch.json: availability). So a person registers an App, as docs/webhook.md says.
 """
 
 from __future__ import annotations

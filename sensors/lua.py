@@ -104,7 +104,7 @@ def lua_class(characters: str) -> str:
 
 
 def _table(values: dict[str, object]) -> str:
-    return "{" + ", ".join(f"{key} = {_value(value)}" for key, value in values.items()) + "}"
+    return "{" + ", ".join(f"{key}={_value(value)}" for key, value in values.items()) + "}"
 
 
 def _value(value: object) -> str:

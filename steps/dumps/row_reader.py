@@ -1,7 +1,6 @@
 """Reading rows off one connection as blocks of finished lines, in the order of the primary key.
 
-The server sends the columns as they are; :mod:`steps.dumps.result_set` makes lines of them. What else was tried, and
-how fast it was, stands in docs/backup.md.
+The server sends the columns as they are; :mod:`steps.dumps.result_set` makes lines of them.
 """
 
 from __future__ import annotations

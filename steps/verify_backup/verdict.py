@@ -291,7 +291,7 @@ def _remarks(order: VerificationRequest, objects: ObjectsResult | None, checks: 
     if order.mode == "full" and not order.questions:
         found.append(
             f"No queries of your own were asked: a ConfigMap {order.cluster}-verify-queries says what the data must "
-            "answer (docs/verify-backup.md)."
+            "answer (docs/backups.md#your-own-queries)."
         )
     if order.mode == "objects":
         found.append("Only its files were read (mode=objects): whether it restores is not known from this run.")

@@ -101,7 +101,7 @@ def parse_s3_options(bucket: str, endpoint: str, region: str, ca: IO[str] | None
     metavar="OWNER/NAME",
     default="",
     help="Let repository_dispatch events of this GitHub repository start runbooks. Adds the overlay github; see "
-    "docs/github.md.",
+    "docs/webhook.md.",
 )
 @click.option(
     "--step-image",
@@ -341,7 +341,7 @@ def _print_next_steps(kube: Kube, options: InstallOptions, is_new: bool) -> None
         click.echo(f"\nThe webhook: {inside} within the cluster. To try it from here:")
         click.echo(f"  kubectl -n {kube.namespace} port-forward service/runbooks-eventsource-svc 12000 &")
     if "github" in options.overlays:
-        click.echo(f"  (GitHub's secret is in tiphys-github, key `secret`; {options.repository}, see docs/github.md)")
+        click.echo(f"  (GitHub's secret is in tiphys-github, key `secret`; {options.repository}, see docs/webhook.md)")
     click.echo(
         f"  curl -H \"Authorization: Bearer $({secret})\" -H 'Content-Type: application/json' \\\n"
         f'       -d \'{{"cluster":"demo"}}\' {url}/check-cluster\n'

@@ -40,15 +40,6 @@ a drill that is INVALID or ABORTED has none of its fault, a backup of only some 
 - Only runs of these templates are told. What `check-all-clusters` finds each hour is in its artifact `metrics.prom`.
 - The local platform has no metrics: it takes the templates and leaves them out.
 
-## Seen
-
-Prometheus 2.42 scraped the controller of Argo Workflows 4.1.2 on the cluster of [this page](argo.md), after failover
-drills (one PASS, one stopped), dry runs of drains, backups, restores and checks. All 17 queries of the dashboard and
-the 5 alerts are taken and evaluate without an error; `promtool check rules` takes the alerts. Lost writes, time without
-writes, verdicts, runs, findings, health and a backup's age, size and duration had data; `TiphysClusterCritical` fired
-for the three critical findings that there were. No game day and no verification had run there, so their panels had
-none.
-
 ## Dashboard
 
 `manifests/grafana/tiphys.json`: import it in Grafana 12 (Dashboards, New, Import) and choose the Prometheus. It shows

@@ -2,7 +2,7 @@
 
 A wanted difference from Argo: values are put in once and never looked at again. Where a value itself contains
 ``{{workflow.name}}``, Argo substitutes that too, so that a caller of a webhook can inject variables into a
-container's arguments (seen, facts/argo.md); here it stays the text that it is.
+container's arguments (seen on Argo Workflows 4.1.2); here it stays the text that it is.
 """
 
 from __future__ import annotations

@@ -14,13 +14,13 @@ spec:
         script: |
           if event.runbook ~= "backup" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "parallel", kind = "integer", least = 1, most = 32},
-            {name = "method", kind = "enum", allowed = {"tiphys", "operator"}},
-            {name = "server", kind = "text", may_be_empty = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
-            {name = "rate-limit", kind = "number", least = 0},
-            {name = "lock-timeout", kind = "integer", least = 0, most = 3600},
-            {name = "memory", kind = "integer", least = 144},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="parallel", kind="integer", least=1, most=32},
+            {name="method", kind="enum", allowed={"tiphys", "operator"}},
+            {name="server", kind="text", may_be_empty=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
+            {name="rate-limit", kind="number", least=0},
+            {name="lock-timeout", kind="integer", least=0, most=3600},
+            {name="memory", kind="integer", least=144},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -28,7 +28,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["parallel"] = "number", ["method"] = "choice", ["server"] = "", ["rate-limit"] = "number", ["lock-timeout"] = "number", ["memory"] = "number"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["parallel"]="number", ["method"]="choice", ["server"]="", ["rate-limit"]="number", ["lock-timeout"]="number", ["memory"]="number"})
     - name: check-cluster
       eventName: dispatch
       eventSourceName: github
@@ -36,9 +36,9 @@ spec:
         script: |
           if event.runbook ~= "check-cluster" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "fail-on", kind = "enum", allowed = {"critical", "warning", "never"}},
-            {name = "print-json", kind = "boolean", allowed = {"true", "false"}},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="fail-on", kind="enum", allowed={"critical", "warning", "never"}},
+            {name="print-json", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -46,7 +46,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["fail-on"] = "choice", ["print-json"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["fail-on"]="choice", ["print-json"]="boolean"})
     - name: deploy-cluster
       eventName: dispatch
       eventSourceName: github
@@ -54,12 +54,12 @@ spec:
         script: |
           if event.runbook ~= "deploy-cluster" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "servers", kind = "integer", least = 1, most = 9},
-            {name = "routers", kind = "integer", least = 0, most = 9},
-            {name = "version", kind = "text", may_be_empty = true, alphabet = "0-9%.", first = "0-9", last = "0-9", form = "version", series = {"9.7"}, longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
-            {name = "storage", kind = "text", alphabet = "0-9A-Za-z%.", first = "1-9", last = "0-9A-Za-z", form = "size", longest = 16, pattern = "[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
-            {name = "timeout-seconds", kind = "integer", least = 10, most = 7200},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="servers", kind="integer", least=1, most=9},
+            {name="routers", kind="integer", least=0, most=9},
+            {name="version", kind="text", may_be_empty=true, alphabet="0-9%.", first="0-9", last="0-9", form="version", series={"9.7"}, longest=12, pattern="[0-9][0-9.]*[0-9], at most 12 characters"},
+            {name="storage", kind="text", alphabet="0-9A-Za-z%.", first="1-9", last="0-9A-Za-z", form="size", longest=16, pattern="[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
+            {name="timeout-seconds", kind="integer", least=10, most=7200},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -67,7 +67,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["servers"] = "number", ["routers"] = "number", ["version"] = "version", ["storage"] = "size", ["timeout-seconds"] = "seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["servers"]="number", ["routers"]="number", ["version"]="version", ["storage"]="size", ["timeout-seconds"]="seconds"})
     - name: failover-drill
       eventName: dispatch
       eventSourceName: github
@@ -75,20 +75,20 @@ spec:
         script: |
           if event.runbook ~= "failover-drill" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "fault", kind = "enum", required = true, allowed = {"switchover", "delete-pod", "crash", "restart-container", "freeze", "partition", "router-kill", "quorum-loss", "full-outage"}},
-            {name = "survivor", kind = "enum", allowed = {"primary", "secondary"}},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
-            {name = "hold-seconds", kind = "number", least = 1, most = 120},
-            {name = "max-write-downtime-seconds", kind = "number", least = 0, most = 3600},
-            {name = "max-lost-writes", kind = "integer", least = 0},
-            {name = "steady-seconds", kind = "number", least = 1, most = 600},
-            {name = "settle-seconds", kind = "number", least = 0, most = 600},
-            {name = "timeout-seconds", kind = "number", least = 0, most = 3600},
-            {name = "write-interval-ms", kind = "integer", least = 5, most = 1000},
-            {name = "writers", kind = "integer", least = 1, most = 32},
-            {name = "readers", kind = "integer", least = 0, most = 32},
-            {name = "keep-ledger", kind = "boolean", allowed = {"true", "false"}},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="fault", kind="enum", required=true, allowed={"switchover", "delete-pod", "crash", "restart-container", "freeze", "partition", "router-kill", "quorum-loss", "full-outage"}},
+            {name="survivor", kind="enum", allowed={"primary", "secondary"}},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
+            {name="hold-seconds", kind="number", least=1, most=120},
+            {name="max-write-downtime-seconds", kind="number", least=0, most=3600},
+            {name="max-lost-writes", kind="integer", least=0},
+            {name="steady-seconds", kind="number", least=1, most=600},
+            {name="settle-seconds", kind="number", least=0, most=600},
+            {name="timeout-seconds", kind="number", least=0, most=3600},
+            {name="write-interval-ms", kind="integer", least=5, most=1000},
+            {name="writers", kind="integer", least=1, most=32},
+            {name="readers", kind="integer", least=0, most=32},
+            {name="keep-ledger", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -96,7 +96,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["fault"] = "choice", ["survivor"] = "choice", ["dry-run"] = "boolean", ["hold-seconds"] = "seconds", ["max-write-downtime-seconds"] = "seconds", ["max-lost-writes"] = "number", ["steady-seconds"] = "seconds", ["settle-seconds"] = "seconds", ["timeout-seconds"] = "seconds", ["write-interval-ms"] = "number", ["writers"] = "number", ["readers"] = "number", ["keep-ledger"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["fault"]="choice", ["survivor"]="choice", ["dry-run"]="boolean", ["hold-seconds"]="seconds", ["max-write-downtime-seconds"]="seconds", ["max-lost-writes"]="number", ["steady-seconds"]="seconds", ["settle-seconds"]="seconds", ["timeout-seconds"]="seconds", ["write-interval-ms"]="number", ["writers"]="number", ["readers"]="number", ["keep-ledger"]="boolean"})
     - name: game-day
       eventName: dispatch
       eventSourceName: github
@@ -104,16 +104,16 @@ spec:
         script: |
           if event.runbook ~= "game-day" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "drills", kind = "text", alphabet = "a-z%,% %-", first = "a-z", last = "a-z", form = "drills", longest = 400, pattern = "[a-z][a-z, -]*[a-z], at most 400 characters"},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
-            {name = "on-failure", kind = "enum", allowed = {"continue", "stop"}},
-            {name = "steady-limit-seconds", kind = "integer", least = 1, most = 3600},
-            {name = "drill-limit-minutes", kind = "integer", least = 1, most = 1440},
-            {name = "min-score", kind = "integer", least = 0, most = 100},
-            {name = "fail-on-regression", kind = "boolean", allowed = {"true", "false"}},
-            {name = "regression-percent", kind = "integer", least = 1, most = 1000},
-            {name = "regression-floor-seconds", kind = "number", least = 0, most = 600},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="drills", kind="text", alphabet="a-z%,% %-", first="a-z", last="a-z", form="drills", longest=400, pattern="[a-z][a-z, -]*[a-z], at most 400 characters"},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
+            {name="on-failure", kind="enum", allowed={"continue", "stop"}},
+            {name="steady-limit-seconds", kind="integer", least=1, most=3600},
+            {name="drill-limit-minutes", kind="integer", least=1, most=1440},
+            {name="min-score", kind="integer", least=0, most=100},
+            {name="fail-on-regression", kind="boolean", allowed={"true", "false"}},
+            {name="regression-percent", kind="integer", least=1, most=1000},
+            {name="regression-floor-seconds", kind="number", least=0, most=600},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -121,7 +121,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["drills"] = "drills", ["dry-run"] = "boolean", ["on-failure"] = "choice", ["steady-limit-seconds"] = "seconds", ["drill-limit-minutes"] = "minutes", ["min-score"] = "number", ["fail-on-regression"] = "boolean", ["regression-percent"] = "number", ["regression-floor-seconds"] = "seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["drills"]="drills", ["dry-run"]="boolean", ["on-failure"]="choice", ["steady-limit-seconds"]="seconds", ["drill-limit-minutes"]="minutes", ["min-score"]="number", ["fail-on-regression"]="boolean", ["regression-percent"]="number", ["regression-floor-seconds"]="seconds"})
     - name: load-sample-data
       eventName: dispatch
       eventSourceName: github
@@ -129,11 +129,11 @@ spec:
         script: |
           if event.runbook ~= "load-sample-data" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "rows", kind = "integer", least = 1000, most = 200000000},
-            {name = "schema", kind = "text", alphabet = "A-Za-z0-9%_", first = "A-Za-z", last = "A-Za-z0-9%_", form = "names", longest = 64, pattern = "[A-Za-z][A-Za-z0-9_]*[A-Za-z0-9_], at most 64 characters"},
-            {name = "seed", kind = "integer", least = 0, most = 2147483647},
-            {name = "parallel", kind = "integer", least = 1, most = 16},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="rows", kind="integer", least=1000, most=200000000},
+            {name="schema", kind="text", alphabet="A-Za-z0-9%_", first="A-Za-z", last="A-Za-z0-9%_", form="names", longest=64, pattern="[A-Za-z][A-Za-z0-9_]*[A-Za-z0-9_], at most 64 characters"},
+            {name="seed", kind="integer", least=0, most=2147483647},
+            {name="parallel", kind="integer", least=1, most=16},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -141,7 +141,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["rows"] = "number", ["schema"] = "names", ["seed"] = "number", ["parallel"] = "number"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["rows"]="number", ["schema"]="names", ["seed"]="number", ["parallel"]="number"})
     - name: node-drain-drill
       eventName: dispatch
       eventSourceName: github
@@ -149,21 +149,21 @@ spec:
         script: |
           if event.runbook ~= "node-drain-drill" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "switchover-first", kind = "boolean", allowed = {"true", "false"}},
-            {name = "eviction-seconds", kind = "integer", least = 0, most = 7200},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
-            {name = "hold-seconds", kind = "number", least = 1, most = 3600},
-            {name = "spread-members", kind = "boolean", allowed = {"true", "false"}},
-            {name = "max-write-downtime-seconds", kind = "number", least = 0, most = 3600},
-            {name = "max-lost-writes", kind = "integer", least = 0},
-            {name = "steady-seconds", kind = "number", least = 1, most = 600},
-            {name = "settle-seconds", kind = "number", least = 0, most = 600},
-            {name = "timeout-seconds", kind = "number", least = 0, most = 3600},
-            {name = "write-interval-ms", kind = "integer", least = 5, most = 1000},
-            {name = "writers", kind = "integer", least = 1, most = 32},
-            {name = "readers", kind = "integer", least = 0, most = 32},
-            {name = "keep-ledger", kind = "boolean", allowed = {"true", "false"}},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="switchover-first", kind="boolean", allowed={"true", "false"}},
+            {name="eviction-seconds", kind="integer", least=0, most=7200},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
+            {name="hold-seconds", kind="number", least=1, most=3600},
+            {name="spread-members", kind="boolean", allowed={"true", "false"}},
+            {name="max-write-downtime-seconds", kind="number", least=0, most=3600},
+            {name="max-lost-writes", kind="integer", least=0},
+            {name="steady-seconds", kind="number", least=1, most=600},
+            {name="settle-seconds", kind="number", least=0, most=600},
+            {name="timeout-seconds", kind="number", least=0, most=3600},
+            {name="write-interval-ms", kind="integer", least=5, most=1000},
+            {name="writers", kind="integer", least=1, most=32},
+            {name="readers", kind="integer", least=0, most=32},
+            {name="keep-ledger", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -171,7 +171,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["switchover-first"] = "boolean", ["eviction-seconds"] = "seconds", ["dry-run"] = "boolean", ["hold-seconds"] = "seconds", ["spread-members"] = "boolean", ["max-write-downtime-seconds"] = "seconds", ["max-lost-writes"] = "number", ["steady-seconds"] = "seconds", ["settle-seconds"] = "seconds", ["timeout-seconds"] = "seconds", ["write-interval-ms"] = "number", ["writers"] = "number", ["readers"] = "number", ["keep-ledger"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["switchover-first"]="boolean", ["eviction-seconds"]="seconds", ["dry-run"]="boolean", ["hold-seconds"]="seconds", ["spread-members"]="boolean", ["max-write-downtime-seconds"]="seconds", ["max-lost-writes"]="number", ["steady-seconds"]="seconds", ["settle-seconds"]="seconds", ["timeout-seconds"]="seconds", ["write-interval-ms"]="number", ["writers"]="number", ["readers"]="number", ["keep-ledger"]="boolean"})
     - name: prune-backups
       eventName: dispatch
       eventSourceName: github
@@ -179,8 +179,8 @@ spec:
         script: |
           if event.runbook ~= "prune-backups" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -188,7 +188,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["dry-run"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["dry-run"]="boolean"})
     - name: restore
       eventName: dispatch
       eventSourceName: github
@@ -196,24 +196,24 @@ spec:
         script: |
           if event.runbook ~= "restore" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "backup", kind = "text", required = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
-            {name = "from-cluster", kind = "text", may_be_empty = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "create", kind = "boolean", allowed = {"true", "false"}},
-            {name = "schemas", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%,%$%-", first = "A-Za-z0-9%_%,%$%-", last = "A-Za-z0-9%_%,%$%-", form = "names", longest = 2000, pattern = "[A-Za-z0-9_,$-][A-Za-z0-9_,$-]*[A-Za-z0-9_,$-], at most 2000 characters"},
-            {name = "tables", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%,%.%$%-", first = "A-Za-z0-9%_%,%.%$%-", last = "A-Za-z0-9%_%,%.%$%-", form = "names", longest = 2000, pattern = "[A-Za-z0-9_,.$-][A-Za-z0-9_,.$-]*[A-Za-z0-9_,.$-], at most 2000 characters"},
-            {name = "invisible-key", kind = "boolean", allowed = {"true", "false"}},
-            {name = "accept-missing", kind = "boolean", allowed = {"true", "false"}},
-            {name = "parallel", kind = "integer", least = 1, most = 32},
-            {name = "until", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%:%.%+% %-", first = "A-Za-z0-9%:%.%+% %-", last = "A-Za-z0-9%:%.%+% %-", longest = 60, pattern = "[A-Za-z0-9:.+ -][A-Za-z0-9:.+ -]*[A-Za-z0-9:.+ -], at most 60 characters"},
-            {name = "until-gtid", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%:%,% %-", first = "A-Za-z0-9%_%:%,% %-", last = "A-Za-z0-9%_%:%,% %-", longest = 4000, pattern = "[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
-            {name = "before-gtid", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%:%,% %-", first = "A-Za-z0-9%_%:%,% %-", last = "A-Za-z0-9%_%:%,% %-", longest = 4000, pattern = "[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
-            {name = "skip-gtid", kind = "text", may_be_empty = true, alphabet = "A-Za-z0-9%_%:%,% %-", first = "A-Za-z0-9%_%:%,% %-", last = "A-Za-z0-9%_%:%,% %-", longest = 4000, pattern = "[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
-            {name = "servers", kind = "integer", least = 1, most = 9},
-            {name = "routers", kind = "integer", least = 0, most = 9},
-            {name = "version", kind = "text", may_be_empty = true, alphabet = "0-9%.", first = "0-9", last = "0-9", form = "version", series = {"9.7"}, longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
-            {name = "storage", kind = "text", alphabet = "0-9A-Za-z%.", first = "1-9", last = "0-9A-Za-z", form = "size", longest = 16, pattern = "[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
-            {name = "timeout-seconds", kind = "integer", least = 10, most = 7200},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="backup", kind="text", required=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
+            {name="from-cluster", kind="text", may_be_empty=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="create", kind="boolean", allowed={"true", "false"}},
+            {name="schemas", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%,%$%-", first="A-Za-z0-9%_%,%$%-", last="A-Za-z0-9%_%,%$%-", form="names", longest=2000, pattern="[A-Za-z0-9_,$-][A-Za-z0-9_,$-]*[A-Za-z0-9_,$-], at most 2000 characters"},
+            {name="tables", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%,%.%$%-", first="A-Za-z0-9%_%,%.%$%-", last="A-Za-z0-9%_%,%.%$%-", form="names", longest=2000, pattern="[A-Za-z0-9_,.$-][A-Za-z0-9_,.$-]*[A-Za-z0-9_,.$-], at most 2000 characters"},
+            {name="invisible-key", kind="boolean", allowed={"true", "false"}},
+            {name="accept-missing", kind="boolean", allowed={"true", "false"}},
+            {name="parallel", kind="integer", least=1, most=32},
+            {name="until", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%:%.%+% %-", first="A-Za-z0-9%:%.%+% %-", last="A-Za-z0-9%:%.%+% %-", longest=60, pattern="[A-Za-z0-9:.+ -][A-Za-z0-9:.+ -]*[A-Za-z0-9:.+ -], at most 60 characters"},
+            {name="until-gtid", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%:%,% %-", first="A-Za-z0-9%_%:%,% %-", last="A-Za-z0-9%_%:%,% %-", longest=4000, pattern="[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
+            {name="before-gtid", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%:%,% %-", first="A-Za-z0-9%_%:%,% %-", last="A-Za-z0-9%_%:%,% %-", longest=4000, pattern="[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
+            {name="skip-gtid", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%:%,% %-", first="A-Za-z0-9%_%:%,% %-", last="A-Za-z0-9%_%:%,% %-", longest=4000, pattern="[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
+            {name="servers", kind="integer", least=1, most=9},
+            {name="routers", kind="integer", least=0, most=9},
+            {name="version", kind="text", may_be_empty=true, alphabet="0-9%.", first="0-9", last="0-9", form="version", series={"9.7"}, longest=12, pattern="[0-9][0-9.]*[0-9], at most 12 characters"},
+            {name="storage", kind="text", alphabet="0-9A-Za-z%.", first="1-9", last="0-9A-Za-z", form="size", longest=16, pattern="[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
+            {name="timeout-seconds", kind="integer", least=10, most=7200},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -221,7 +221,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["backup"] = "", ["from-cluster"] = "", ["create"] = "boolean", ["schemas"] = "names", ["tables"] = "names", ["invisible-key"] = "boolean", ["accept-missing"] = "boolean", ["parallel"] = "number", ["until"] = "", ["until-gtid"] = "", ["before-gtid"] = "", ["skip-gtid"] = "", ["servers"] = "number", ["routers"] = "number", ["version"] = "version", ["storage"] = "size", ["timeout-seconds"] = "seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["from-cluster"]="", ["create"]="boolean", ["schemas"]="names", ["tables"]="names", ["invisible-key"]="boolean", ["accept-missing"]="boolean", ["parallel"]="number", ["until"]="", ["until-gtid"]="", ["before-gtid"]="", ["skip-gtid"]="", ["servers"]="number", ["routers"]="number", ["version"]="version", ["storage"]="size", ["timeout-seconds"]="seconds"})
     - name: rolling-restart
       eventName: dispatch
       eventSourceName: github
@@ -229,12 +229,12 @@ spec:
         script: |
           if event.runbook ~= "rolling-restart" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "method", kind = "enum", allowed = {"pod", "server"}},
-            {name = "since", kind = "text", may_be_empty = true, alphabet = "0-9TZ%:%.%+%-", first = "0-9", last = "0-9Z", form = "time", longest = 35, pattern = "[0-9][0-9TZ:.+-]*[0-9Z], at most 35 characters"},
-            {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
-            {name = "measure", kind = "boolean", allowed = {"true", "false"}},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="method", kind="enum", allowed={"pod", "server"}},
+            {name="since", kind="text", may_be_empty=true, alphabet="0-9TZ%:%.%+%-", first="0-9", last="0-9Z", form="time", longest=35, pattern="[0-9][0-9TZ:.+-]*[0-9Z], at most 35 characters"},
+            {name="member-timeout-seconds", kind="integer", least=0, most=7200},
+            {name="measure", kind="boolean", allowed={"true", "false"}},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -242,7 +242,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["method"] = "choice", ["since"] = "time", ["member-timeout-seconds"] = "seconds", ["measure"] = "boolean", ["dry-run"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["method"]="choice", ["since"]="time", ["member-timeout-seconds"]="seconds", ["measure"]="boolean", ["dry-run"]="boolean"})
     - name: scale-cluster
       eventName: dispatch
       eventSourceName: github
@@ -250,12 +250,12 @@ spec:
         script: |
           if event.runbook ~= "scale-cluster" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "servers", kind = "integer", may_be_empty = true, least = 1, most = 9},
-            {name = "routers", kind = "integer", may_be_empty = true, least = 0, most = 9},
-            {name = "delete-claims", kind = "boolean", allowed = {"true", "false"}},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
-            {name = "timeout-seconds", kind = "integer", least = 10, most = 7200},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="servers", kind="integer", may_be_empty=true, least=1, most=9},
+            {name="routers", kind="integer", may_be_empty=true, least=0, most=9},
+            {name="delete-claims", kind="boolean", allowed={"true", "false"}},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
+            {name="timeout-seconds", kind="integer", least=10, most=7200},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -263,7 +263,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["servers"] = "number", ["routers"] = "number", ["delete-claims"] = "boolean", ["dry-run"] = "boolean", ["timeout-seconds"] = "seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["servers"]="number", ["routers"]="number", ["delete-claims"]="boolean", ["dry-run"]="boolean", ["timeout-seconds"]="seconds"})
     - name: set-config
       eventName: dispatch
       eventSourceName: github
@@ -271,9 +271,9 @@ spec:
         script: |
           if event.runbook ~= "set-config" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="member-timeout-seconds", kind="integer", least=0, most=7200},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -281,7 +281,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["member-timeout-seconds"] = "seconds", ["dry-run"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["member-timeout-seconds"]="seconds", ["dry-run"]="boolean"})
     - name: set-topology
       eventName: dispatch
       eventSourceName: github
@@ -289,12 +289,12 @@ spec:
         script: |
           if event.runbook ~= "set-topology" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "mode", kind = "enum", required = true, allowed = {"multi-primary", "single-primary"}},
-            {name = "primary", kind = "text", may_be_empty = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
-            {name = "lifetime", kind = "text", may_be_empty = true, alphabet = "0-9smhd", first = "1-9", last = "smhd", form = "duration", longest = 12, pattern = "[1-9][0-9smhd]*[smhd], at most 12 characters"},
-            {name = "timeout-seconds", kind = "integer", least = 5, most = 3600},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="mode", kind="enum", required=true, allowed={"multi-primary", "single-primary"}},
+            {name="primary", kind="text", may_be_empty=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
+            {name="lifetime", kind="text", may_be_empty=true, alphabet="0-9smhd", first="1-9", last="smhd", form="duration", longest=12, pattern="[1-9][0-9smhd]*[smhd], at most 12 characters"},
+            {name="timeout-seconds", kind="integer", least=5, most=3600},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -302,7 +302,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["mode"] = "choice", ["primary"] = "", ["lifetime"] = "duration", ["timeout-seconds"] = "seconds", ["dry-run"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["mode"]="choice", ["primary"]="", ["lifetime"]="duration", ["timeout-seconds"]="seconds", ["dry-run"]="boolean"})
     - name: switch-primary
       eventName: dispatch
       eventSourceName: github
@@ -310,12 +310,12 @@ spec:
         script: |
           if event.runbook ~= "switch-primary" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "to", kind = "text", may_be_empty = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
-            {name = "measure", kind = "boolean", allowed = {"true", "false"}},
-            {name = "transaction-seconds", kind = "integer", least = 1, most = 3600},
-            {name = "timeout-seconds", kind = "integer", least = 5, most = 3600},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="to", kind="text", may_be_empty=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
+            {name="measure", kind="boolean", allowed={"true", "false"}},
+            {name="transaction-seconds", kind="integer", least=1, most=3600},
+            {name="timeout-seconds", kind="integer", least=5, most=3600},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -323,7 +323,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["to"] = "", ["measure"] = "boolean", ["transaction-seconds"] = "seconds", ["timeout-seconds"] = "seconds", ["dry-run"] = "boolean"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["to"]="", ["measure"]="boolean", ["transaction-seconds"]="seconds", ["timeout-seconds"]="seconds", ["dry-run"]="boolean"})
     - name: upgrade-cluster
       eventName: dispatch
       eventSourceName: github
@@ -331,12 +331,12 @@ spec:
         script: |
           if event.runbook ~= "upgrade-cluster" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "version", kind = "text", required = true, alphabet = "0-9%.", first = "0-9", last = "0-9", form = "version", series = {"9.7"}, longest = 12, pattern = "[0-9][0-9.]*[0-9], at most 12 characters"},
-            {name = "make-backup", kind = "boolean", allowed = {"true", "false"}},
-            {name = "measure", kind = "boolean", allowed = {"true", "false"}},
-            {name = "dry-run", kind = "boolean", allowed = {"true", "false"}},
-            {name = "member-timeout-seconds", kind = "integer", least = 0, most = 7200},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="version", kind="text", required=true, alphabet="0-9%.", first="0-9", last="0-9", form="version", series={"9.7"}, longest=12, pattern="[0-9][0-9.]*[0-9], at most 12 characters"},
+            {name="make-backup", kind="boolean", allowed={"true", "false"}},
+            {name="measure", kind="boolean", allowed={"true", "false"}},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
+            {name="member-timeout-seconds", kind="integer", least=0, most=7200},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -344,7 +344,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["version"] = "version", ["make-backup"] = "boolean", ["measure"] = "boolean", ["dry-run"] = "boolean", ["member-timeout-seconds"] = "seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["version"]="version", ["make-backup"]="boolean", ["measure"]="boolean", ["dry-run"]="boolean", ["member-timeout-seconds"]="seconds"})
     - name: verify-backup
       eventName: dispatch
       eventSourceName: github
@@ -352,16 +352,16 @@ spec:
         script: |
           if event.runbook ~= "verify-backup" then return false end
           local rules = {
-            {name = "cluster", kind = "text", required = true, alphabet = "a-z0-9%-", first = "a-z", last = "a-z0-9", longest = 28, pattern = "[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
-            {name = "backup", kind = "text", required = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
-            {name = "mode", kind = "enum", allowed = {"full", "objects"}},
-            {name = "servers", kind = "integer", least = 1, most = 9},
-            {name = "queries", kind = "text", may_be_empty = true, alphabet = "a-z0-9%.%-", first = "a-z0-9", last = "a-z0-9", longest = 63, pattern = "[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
-            {name = "query-seconds", kind = "integer", least = 1, most = 3600},
-            {name = "max-rto", kind = "text", may_be_empty = true, alphabet = "0-9smhd", first = "0-9", last = "smhd", form = "duration", longest = 12, pattern = "[0-9][0-9smhd]*[smhd], at most 12 characters"},
-            {name = "max-age", kind = "text", may_be_empty = true, alphabet = "0-9smhd", first = "0-9", last = "smhd", form = "duration", longest = 12, pattern = "[0-9][0-9smhd]*[smhd], at most 12 characters"},
-            {name = "parallel", kind = "integer", least = 1, most = 32},
-            {name = "timeout-seconds", kind = "integer", least = 30, most = 7200},
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="[a-z][a-z0-9-]*[a-z0-9], at most 28 characters"},
+            {name="backup", kind="text", required=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
+            {name="mode", kind="enum", allowed={"full", "objects"}},
+            {name="servers", kind="integer", least=1, most=9},
+            {name="queries", kind="text", may_be_empty=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
+            {name="query-seconds", kind="integer", least=1, most=3600},
+            {name="max-rto", kind="text", may_be_empty=true, alphabet="0-9smhd", first="0-9", last="smhd", form="duration", longest=12, pattern="[0-9][0-9smhd]*[smhd], at most 12 characters"},
+            {name="max-age", kind="text", may_be_empty=true, alphabet="0-9smhd", first="0-9", last="smhd", form="duration", longest=12, pattern="[0-9][0-9smhd]*[smhd], at most 12 characters"},
+            {name="parallel", kind="integer", least=1, most=32},
+            {name="timeout-seconds", kind="integer", least=30, most=7200},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -369,7 +369,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"] = "", ["backup"] = "", ["mode"] = "choice", ["servers"] = "number", ["queries"] = "", ["query-seconds"] = "seconds", ["max-rto"] = "duration", ["max-age"] = "duration", ["parallel"] = "number", ["timeout-seconds"] = "seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["mode"]="choice", ["servers"]="number", ["queries"]="", ["query-seconds"]="seconds", ["max-rto"]="duration", ["max-age"]="duration", ["parallel"]="number", ["timeout-seconds"]="seconds"})
   template:
     container:
       env:
