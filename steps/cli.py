@@ -80,6 +80,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "verify-objects": ("steps.verify_backup.objects:verify_objects", "Read every file of a backup and compare it."),
     "verify-prepare": ("steps.verify_backup.prepare:verify_prepare", "Find what is to be verified, and how."),
     "verify-remove": ("steps.verify_backup.scratch_cluster:verify_remove", "Remove a verification's scratch cluster."),
+    "verify-replay": ("steps.verify_backup.replay:verify_replay", "Replay the binlog archive into a scratch cluster."),
     "verify-report": ("steps.verify_backup.report:verify_report", "Judge a verification and write its report."),
     "verify-restore": ("steps.verify_backup.restore:verify_restore", "Restore a backup into its scratch cluster."),
     "verify-scratch": ("steps.verify_backup.scratch_cluster:verify_scratch", "Make a verification's scratch cluster."),

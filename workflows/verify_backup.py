@@ -9,6 +9,7 @@ from steps.verify_backup.checks import verify_checks
 from steps.verify_backup.objects import verify_objects
 from steps.verify_backup.prepare import verify_prepare
 from steps.verify_backup.record import ORDER
+from steps.verify_backup.replay import verify_replay
 from steps.verify_backup.report import verify_late_report, verify_report
 from steps.verify_backup.restore import verify_restore
 from steps.verify_backup.scratch_cluster import verify_remove, verify_scratch
@@ -19,9 +20,10 @@ DESCRIPTION = """\
 Proves that a backup can be restored. It reads every file and compares checksums, restores the backup into a scratch
 cluster, and compares every table, view, routine, trigger, event and account with the backup. It can also run your own
 queries, from the ConfigMap `CLUSTER-verify-queries`. The report shows how long the restore took until the data was
-usable (RTO), and how old the data is (RPO).
+usable (RTO), and how old the data is (RPO). If the cluster has a binlog archive, that is replayed too, and the RPO is
+what the archive lacks of the live cluster.
 
-The cluster itself is not touched. The scratch cluster has the same settings and is always deleted at the end. The
+The cluster itself is not changed. The scratch cluster has the same settings and is always deleted at the end. The
 verdict is PASS, FAIL, INVALID or ABORTED; the report is HTML, JSON and JUnit XML.
 """
 
@@ -47,6 +49,7 @@ def build() -> WorkflowTemplate:
         scratch = container(verify_scratch)
         restore = container(verify_restore, s3=True, backup_key=True, size=MOVING)
         checks = container(verify_checks, s3=True, backup_key=True, size=MOVING)
+        replay = container(verify_replay, s3=True, backup_key=True, size=MOVING)
         report = container(verify_report, timeout="10m", s3=True)
         late_report = container(verify_late_report, timeout="10m", s3=True)
         for each in (report, late_report):
@@ -60,6 +63,8 @@ def build() -> WorkflowTemplate:
             Step(name="verify-restore", template=restore.name, arguments=given)
             restored = "{{steps.verify-restore.outputs.parameters.restored}} == true"
             Step(name="verify-checks", template=checks.name, arguments=given, when=restored)
+            archived = "{{steps.verify-restore.outputs.parameters.replay}} == true"
+            Step(name="verify-replay", template=replay.name, arguments=given, when=archived)
         with Steps(name="afterwards") as afterwards, afterwards.parallel():
             cluster = Parameter(name="cluster", value="{{workflow.parameters.cluster}}")
             Step(name="verify-remove", template=remove.name, arguments=[cluster])

@@ -13,7 +13,7 @@ from steps.report.junit import Suite
 from steps.report.page import Tile
 from steps.report.verdict import MARKS, Outcome
 from steps.verify_backup.expectations import format_expectation
-from steps.verify_backup.record import TableResult
+from steps.verify_backup.record import ReplayResult, TableResult
 from steps.verify_backup.verdict import Result, format_bytes, format_count, format_duration
 
 SCHEMA = 1
@@ -83,11 +83,18 @@ def tiles(result: Result) -> list[Tile]:
             over = order.max_rto is not None and result.rto_seconds > order.max_rto
             tone = "bad" if over else "good" if order.max_rto is not None else ""
             made.append(Tile("Time to restore (RTO)", format_duration(result.rto_seconds), budget, tone))
+    age_title = "Age of the data (RPO)"
+    if (replay := result.replay) and replay.problem:
+        made.append(Tile("Binlog archive", "fails", "it does not lead to the present", "bad"))
+    elif replay and replay.rpo_seconds is not None:
+        age_title = "Age of the backup"
+        value = format_duration(replay.rpo_seconds) if replay.rpo_seconds else "0 s"
+        made.append(Tile("Writes at risk (RPO)", value, "not yet in the binlog archive"))
     if order.moment:
         budget = f"budget {format_duration(order.max_age)}" if order.max_age is not None else "no budget is set"
         over = order.max_age is not None and order.age_seconds > order.max_age
         tone = "bad" if over else "good" if order.max_age is not None else ""
-        made.append(Tile("Age of the data (RPO)", format_duration(order.age_seconds), budget, tone))
+        made.append(Tile(age_title, format_duration(order.age_seconds), budget, tone))
     if objects:
         sound = objects.files - len(objects.damaged)
         value = f"{sound:,} of {objects.files:,}" if objects.damaged else f"{objects.files:,}"
@@ -200,6 +207,11 @@ def limits(result: Result) -> list[str]:
             "The event scheduler is switched off on the scratch cluster, so that the backup's events do not change "
             "rows while they are compared.",
         ]
+    if result.replay and result.replay.transactions is not None:
+        found.append(
+            "The RPO is one sample. Replayed transactions are compared with the live cluster by GTID, not row by row, "
+            "and their replay is not part of the time to restore."
+        )
     return found
 
 
@@ -208,8 +220,8 @@ def to_json(result: Result) -> dict[str, Any]:
 
     Keys: ``schema``, ``verdict``, ``sentence``, ``problems``, ``notes``, ``sound``; ``run``, ``namespace``,
     ``cluster``, ``backup``, ``started_at``, ``ended_at``; ``rto_seconds`` (null where not reached), ``rpo_seconds``;
-    ``phases`` (key, title, seconds, in_rto); ``objects``, ``scratch``, ``restoration``, ``checks`` (null where not
-    reached); ``order`` (parameters and what the manifest says).
+    ``phases`` (key, title, seconds, in_rto); ``objects``, ``scratch``, ``restoration``, ``checks``, ``replay`` (null
+    where not reached); ``order`` (parameters and what the manifest says).
     """
     order = dataclasses.asdict(result.order)
 
@@ -230,12 +242,13 @@ def to_json(result: Result) -> dict[str, Any]:
         "started_at": result.order.started_at,
         "ended_at": result.ended_at,
         "rto_seconds": result.rto_seconds,
-        "rpo_seconds": result.order.age_seconds if result.order.moment else None,
+        "rpo_seconds": result.rpo_seconds,
         "phases": [dataclasses.asdict(phase) for phase in result.phases],
         "objects": part(result.objects),
         "scratch": part(result.scratch),
         "restoration": part(result.restoration),
         "checks": part(result.checks),
+        "replay": part(result.replay),
         "order": order,
     }
 
@@ -267,6 +280,11 @@ def to_xml(result: Result) -> bytes:
             )
         if checks is None:
             case("the restored data is the backup's", 0.0, "", True)
+        if order.binlogs:
+            replay = result.replay or ReplayResult()
+            tried = replay.problem or replay.transactions is not None
+            skipped = "" if tried else " ".join(replay.notes) or unreached
+            suite.case("the binlog archive replays", replay.seconds, replay.problem, type="FAIL", skipped=skipped)
         if order.max_rto is not None:
             rto = result.rto_seconds
             over = f"{rto:.3f} s, the budget is {order.max_rto:g} s" if rto is not None and rto > order.max_rto else ""

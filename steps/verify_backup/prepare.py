@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from steps.binlogs.documents import FOLDER
 from steps.declare import artifact, option, outputs_folder, parameter, step, target_options
 from steps.dumps.catalog import find_backup, parse_time
 from steps.dumps.encryption import Cipher, DecryptionError, Keyring
@@ -20,6 +21,7 @@ from steps.errors import BadParameters
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.log import log
+from steps.mysql.innodbcluster import BINLOGS_LABEL
 from steps.parameters import OBJECT_NAME
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.verify_backup import queries as verify_queries
@@ -28,13 +30,18 @@ from steps.verify_backup.queries import UserQuery
 from steps.verify_backup.record import ORDER, VerificationRequest, dump_record, now, seconds_between
 from steps.verify_backup.scratch_cluster import scratch_name
 
+RPO_HELP = (
+    "Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks "
+    "(0 if none). Without a verified archive, the age of the data in the backup."
+)
+
 
 @dataclass(frozen=True)
 class VerifyPrepareOutputs:
     """What is going to be done."""
 
     backup: str = parameter("Name of the backup that is verified.", is_global=True)
-    rpo_seconds: float | None = parameter("Age of the data in the backup, in seconds.", is_global=True)
+    rpo_seconds: float | None = parameter(RPO_HELP, is_global=True)
     full: bool = parameter("Whether it is going to be restored.")
     order: Path = artifact("Everything that the other steps need to know.", ORDER)
 
@@ -121,6 +128,7 @@ def verify_prepare(
             max_age=budgets[1],
             queries_from=queries_from,
             questions=tuple(questions),
+            binlogs=mode == "full" and has_archive(kube, bucket, cluster),
         )
         # The steps that follow read on: nobody may remove the backup between two of them.
         with read_lease(bucket, name, run, lingers=True):
@@ -143,6 +151,13 @@ def verify_prepare(
     path.write_bytes(dump_record(order))
     age = order.age_seconds if order.moment else None
     return VerifyPrepareOutputs(order.backup, age, mode == "full" and not order.problem, path)
+
+
+def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
+    """Tell whether a cluster has opted in to a binlog archive, or is gone and has left one."""
+    if (found := kube.find("innodbclusters", cluster)) is None:
+        return bool(bucket.folders(f"{FOLDER}/{kube.namespace}/{cluster}/"))
+    return (found["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on"
 
 
 def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False) -> Manifest | str:

@@ -18,7 +18,7 @@ SCHEMA = 1
 """Version of these files."""
 
 ORDER, OBJECTS, SCRATCH = "order.json", "objects.json", "scratch.json"
-RESTORATION, CHECKS = "restoration.json", "checks.json"
+RESTORATION, CHECKS, REPLAY = "restoration.json", "checks.json", "replay.json"
 
 T = TypeVar("T")
 
@@ -56,6 +56,7 @@ class VerificationRequest:
         max_age: likewise for the age.
         queries_from: ConfigMap of the questions, empty where there is none.
         questions: the user's.
+        binlogs: whether the binlog archive is replayed after the checks.
     """
 
     run: str
@@ -86,6 +87,7 @@ class VerificationRequest:
     max_age: float | None = None
     queries_from: str = ""
     questions: tuple[UserQuery, ...] = ()
+    binlogs: bool = False
 
 
 @dataclass(frozen=True)
@@ -194,6 +196,31 @@ class DataResult:
     tables: tuple[TableResult, ...] = ()
     kinds: tuple[ObjectCounts, ...] = ()
     answers: tuple[QueryResult, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReplayResult:
+    """The binlog archive, replayed on top of the backup and compared with the live cluster.
+
+    Attributes:
+        transactions: that were replayed; None if there was no replay, or it failed.
+        last_gtid: the last of them.
+        last_committed: its ISO time.
+        seconds: that the replay took.
+        missing: the GTID set that the live cluster had and the archive had not, just before the replay.
+        rpo_seconds: the age of the oldest of those then, 0 if there was none; None if that is not known.
+        problem: why the archive does not lead to the present; empty if it does.
+        notes: what changes no verdict but should be known.
+    """
+
+    transactions: int | None = None
+    last_gtid: str = ""
+    last_committed: str = ""
+    seconds: float = 0.0
+    missing: str = ""
+    rpo_seconds: float | None = None
+    problem: str = ""
     notes: tuple[str, ...] = ()
 
 

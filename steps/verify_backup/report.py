@@ -17,14 +17,17 @@ from steps.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.report.verdict import ERRORS, Outcome
 from steps.s3.bucket import Bucket
 from steps.verify_backup import page as verify_page
+from steps.verify_backup.prepare import RPO_HELP
 from steps.verify_backup.record import (
     CHECKS,
     OBJECTS,
     ORDER,
+    REPLAY,
     RESTORATION,
     SCRATCH,
     DataResult,
     ObjectsResult,
+    ReplayResult,
     RestoreResult,
     ScratchTimes,
     VerificationRequest,
@@ -45,6 +48,7 @@ class VerifyReportOutputs:
     rto_seconds: float | None = parameter(
         "Seconds from the request of a new cluster to usable data. Empty if that was not reached.", is_global=True
     )
+    rpo_seconds: float | None = parameter(RPO_HELP, is_global=True)
     report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
     html: Path | None = artifact("The report for people.", HTML)
     json: Path | None = artifact("The report for programs.", JSON)
@@ -94,11 +98,13 @@ def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> V
     if f"{place}/{JSON}" in bucket.keys(f"{place}/"):
         log("report-skipped", why="the run has its report")
         known = json.loads(bucket.get(f"{place}/{JSON}"))
-        return VerifyReportOutputs(str(known["verdict"]), known["rto_seconds"], f"{place}/{HTML}", None, None, None)
+        return VerifyReportOutputs(
+            str(known["verdict"]), known["rto_seconds"], known["rpo_seconds"], f"{place}/{HTML}", None, None, None
+        )
     result = read_result(bucket, place, stopped=stopped)
     if result is None:
         log("report-skipped", why="nothing was begun")
-        return VerifyReportOutputs("", None, "", None, None, None)
+        return VerifyReportOutputs("", None, None, "", None, None, None)
     return publish(bucket, place, result, folder)
 
 
@@ -118,6 +124,7 @@ def read_result(bucket: Bucket, place: str, *, stopped: bool) -> Result | None:
         record(ScratchTimes, SCRATCH),
         record(RestoreResult, RESTORATION),
         record(DataResult, CHECKS),
+        record(ReplayResult, REPLAY),
         ended_at=now(),
         stopped=stopped,
     )
@@ -140,7 +147,7 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
         log("verdict-stored", key=key)
     # The note of who reads lingers between the steps, and nobody reads any more.
     bucket.delete(f"{leases.FOLDER}/{result.order.backup}/{result.order.run}.lingers")
-    return VerifyReportOutputs(result.outcome.value, result.rto_seconds, report, html, machine, xml)
+    return VerifyReportOutputs(result.outcome.value, result.rto_seconds, result.rpo_seconds, report, html, machine, xml)
 
 
 def summary(result: Result, report: str) -> dict[str, Any]:
@@ -150,7 +157,7 @@ def summary(result: Result, report: str) -> dict[str, Any]:
         "verdict": result.outcome.value,
         "at": result.ended_at,
         "rtoSeconds": result.rto_seconds,
-        "rpoSeconds": result.order.age_seconds if result.order.moment else None,
+        "rpoSeconds": result.rpo_seconds,
         "run": result.order.run,
         "report": report,
         "mode": result.order.mode,

@@ -26,6 +26,7 @@ class VerifyRestoreOutputs:
     """How it ended."""
 
     restored: bool = parameter("Whether the restore came to its end.")
+    replay: bool = parameter("Whether the binlog archive is to be replayed on top of it.")
     restoration: Path = artifact("When it began and ended, and why it failed where it did.", RESTORATION)
 
 
@@ -45,7 +46,7 @@ def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
         log("restore-failed", error=type(error).__name__, message=why)
     path = outputs_folder() / RESTORATION
     path.write_bytes(dump_record(RestoreResult(started, now(), rows, why, refused)))
-    return VerifyRestoreOutputs(not why, path)
+    return VerifyRestoreOutputs(not why, given.binlogs and not why, path)
 
 
 def run_restore_step(order: VerificationRequest, namespace: str) -> int:

@@ -1,7 +1,7 @@
 """The verdict on a backup: a function of what the steps of its verification found. Pure.
 
 - FAIL: a file is missing or damaged, the backup does not restore, the restored data differs, a query of the user is not
-  answered as expected, or a budget (RTO, age) is broken.
+  answered as expected, a budget (RTO, age) is broken, or the binlog archive does not replay.
 - ABORTED: the run was stopped before it was through, and nothing was found to be wrong until then.
 - INVALID: it did not come to its end for another reason; that proves nothing of the backup.
 - PASS: none of these.
@@ -20,6 +20,7 @@ from steps.verify_backup.record import (
     DataResult,
     ObjectCounts,
     ObjectsResult,
+    ReplayResult,
     RestoreResult,
     ScratchTimes,
     VerificationRequest,
@@ -62,10 +63,11 @@ class Result:
         sentence: the whole result in one sentence.
         problems: what led to a verdict other than PASS, in sentences.
         notes: what was found in order, and what should be known beside it.
-        sound: whether the files are whole, the backup restores and the data is equal, whatever budgets and the user's
-            queries say; None where that is not known.
+        sound: whether the files are whole, the backup restores and the data is equal, whatever budgets, the user's
+            queries and the binlog archive say; None where that is not known.
         rto_seconds: from asking for a cluster to usable data; None where it did not get there.
         phases: of the way.
+        replay: None without a binlog archive, or where that was not reached.
     """
 
     order: VerificationRequest
@@ -81,6 +83,14 @@ class Result:
     sound: bool | None
     rto_seconds: float | None
     phases: tuple[Phase, ...]
+    replay: ReplayResult | None = None
+
+    @property
+    def rpo_seconds(self) -> float | None:
+        """Seconds of writes that a recovery would lose: with the archive if that is proven, else the backup's age."""
+        if self.replay and self.replay.rpo_seconds is not None:
+            return self.replay.rpo_seconds
+        return self.order.age_seconds if self.order.moment else None
 
 
 def judge(
@@ -89,6 +99,7 @@ def judge(
     scratch: ScratchTimes | None,
     restoration: RestoreResult | None,
     checks: DataResult | None,
+    replay: ReplayResult | None = None,
     *,
     ended_at: str,
     stopped: bool = False,
@@ -97,10 +108,11 @@ def judge(
 
     Args:
         order: what was asked for.
-        objects: the next four as far as the run came.
+        objects: the next five as far as the run came.
         scratch: likewise.
         restoration: likewise.
         checks: likewise.
+        replay: likewise.
         ended_at: ISO time.
         stopped: whether somebody stopped the run.
     """
@@ -108,6 +120,11 @@ def judge(
     rto, phases = timing(scratch, restoration, checks)
     broken = _wrong_answers(checks) + _over_budget(order, rto)
     missing = _unfinished(order, objects, scratch, restoration, checks)
+    sound = False if damage else None if missing else True
+    if replay and replay.problem:
+        broken.append(replay.problem)
+    if order.binlogs and replay is None:
+        missing = missing or "the binlog archive was not replayed"
     if damage or broken:
         outcome = Outcome.FAIL
     elif missing:
@@ -117,10 +134,11 @@ def judge(
     problems = damage + broken
     if missing and outcome is not Outcome.FAIL:
         problems.append(f"{'The run was stopped' if stopped else 'The run did not come to its end'}: {missing}.")
-    notes = _passed_checks(order, objects, checks) + _remarks(order, objects, checks)
-    sound = False if damage else None if missing else True
+    notes = _passed_checks(order, objects, checks) + _replay_notes(replay) + _remarks(order, objects, checks)
     first = (damage or _answers_in_short(checks) or broken or [missing])[0]
     sentence = _sentence(order, outcome, first, rto)
+    if replay and problems == [replay.problem]:
+        sentence = f"{order.backup} restores, but its binlog archive does not lead to the present"
     return Result(
         order,
         objects,
@@ -135,6 +153,7 @@ def judge(
         sound,
         rto,
         phases,
+        replay,
     )
 
 
@@ -264,6 +283,25 @@ def _passed_checks(order: VerificationRequest, objects: ObjectsResult | None, ch
     if checks and checks.answers and not any(one.bad for one in checks.answers):
         found.append(f"All {len(checks.answers)} queries of ConfigMap {order.queries_from} are answered as expected.")
     return found
+
+
+def _replay_notes(replay: ReplayResult | None) -> list[str]:
+    if replay is None:
+        return []
+    found = []
+    if replay.transactions:
+        found.append(
+            f"The binlog archive replays: {replay.transactions:,} transaction{'s' * (replay.transactions > 1)} in "
+            f"{format_duration(replay.seconds)}, up to {replay.last_gtid}, committed at {replay.last_committed}."
+        )
+    if replay.rpo_seconds:
+        found.append(
+            f"Just before the replay, the archive lacked the live cluster's last {format_duration(replay.rpo_seconds)}"
+            f" of writes: {replay.missing}."
+        )
+    elif replay.rpo_seconds == 0:
+        found.append("Backup and archive held every transaction of the live cluster.")
+    return [*found, *replay.notes]
 
 
 def format_count(kind: ObjectCounts) -> str:

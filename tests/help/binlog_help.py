@@ -90,3 +90,10 @@ class Archived:
     def plan(self, **target):
         backups = read_catalog(self.bucket).latest(self.name, "tiphys")
         return plan_recovery(self.bucket, backups, RecoveryTarget(**target), self.keyring)
+
+
+def purge(server):
+    """Remove all transactions from a server's binary log; that waits for an archiver's dump thread to end."""
+    sql(server, "FLUSH BINARY LOGS")
+    newest = sql(server, "SHOW BINARY LOGS")[-1][0]
+    eventually(lambda: len(sql(server, f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")) == 1)

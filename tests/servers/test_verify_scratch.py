@@ -96,7 +96,7 @@ def test_it_is_made_like_the_cluster_itself_but_for_nobody_else(kube: Kube) -> N
     assert (spec["instances"], spec["router"]["instances"]) == (2, 0)
     assert spec["secretName"] == f"{metadata['name']}-root" != "demo-root"
     assert metadata["labels"][LABEL] == "verify-1" and metadata["labels"]["tiphys.dev/drills"] == "forbidden"
-    assert "tiphys.dev/backups" not in metadata["labels"]
+    assert not {"tiphys.dev/backups", "tiphys.dev/binlogs"} & set(metadata["labels"])
     (owner,) = metadata["ownerReferences"]
     assert (owner["kind"], owner["name"], owner["uid"]) == ("Workflow", "verify-1", uid)
     (owner,) = kube.get("secrets", spec["secretName"])["metadata"]["ownerReferences"]

@@ -69,7 +69,7 @@ def test_results_are_global_and_rights_are_what_each_step_needs(spec: dict[str, 
     with_s3 = {name for name, env in variables.items() if "S3_BUCKET" in env}
     assert with_s3 == set(variables) - {"verify-scratch", "verify-remove"}
     with_key = {name for name, env in variables.items() if "TIPHYS_BACKUP_KEY" in env}
-    assert with_key == {"verify-prepare", "verify-restore", "verify-checks"}
+    assert with_key == {"verify-prepare", "verify-restore", "verify-checks", "verify-replay"}
 
 
 def test_the_local_platform_honours_every_field(spec: dict[str, Any]) -> None:

@@ -19,6 +19,7 @@ from steps.verify_backup.record import (
     DataResult,
     ObjectCounts,
     ObjectsResult,
+    ReplayResult,
     RestoreResult,
     ScratchTimes,
     TableResult,
@@ -261,3 +262,21 @@ def test_lengths_and_sizes_read_well() -> None:
         "2 d 7 h",
     ]
     assert [format_bytes(value) for value in (999, 1500, 2_500_000)] == ["999 bytes", "1.5 kB", "2.5 MB"]
+
+
+@pytest.mark.parametrize(
+    ("replay", "verdict", "rpo", "said"),
+    [
+        (ReplayResult(transactions=2, rpo_seconds=0.0), "PASS", 0.0, "held every transaction"),
+        (ReplayResult(transactions=2, rpo_seconds=2.5, missing="a:7"), "PASS", 2.5, "last 2.5 s of writes: a:7"),
+        (ReplayResult(notes=("No archive.",)), "PASS", 3600.0, "No archive."),
+        (ReplayResult(problem="A gap."), "FAIL", 3600.0, "A gap."),
+        (None, "INVALID", 3600.0, "archive was not replayed"),
+    ],
+)
+def test_only_a_proven_archive_gives_the_rpo_and_none_makes_the_backup_unsound(replay, verdict, rpo, said):
+    result = judged(dataclasses.replace(ORDER, binlogs=True), replay=replay)
+    stored = summary(result, "r")
+    assert (stored["verdict"], stored["rpoSeconds"], stored["sound"]) == (verdict, rpo, True)
+    assert verify_page.to_json(result)["rpo_seconds"] == rpo and said in verify_page.render(result)
+    assert (b"<failure" in verify_page.to_xml(result)) == (verdict == "FAIL")

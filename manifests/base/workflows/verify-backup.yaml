@@ -8,9 +8,10 @@ metadata:
       Proves that a backup can be restored. It reads every file and compares checksums, restores the backup into a scratch
       cluster, and compares every table, view, routine, trigger, event and account with the backup. It can also run your own
       queries, from the ConfigMap `CLUSTER-verify-queries`. The report shows how long the restore took until the data was
-      usable (RTO), and how old the data is (RPO).
+      usable (RTO), and how old the data is (RPO). If the cluster has a binlog archive, that is replayed too, and the RPO is
+      what the archive lacks of the live cluster.
 
-      The cluster itself is not touched. The scratch cluster has the same settings and is always deleted at the end. The
+      The cluster itself is not changed. The scratch cluster has the same settings and is always deleted at the end. The
       verdict is PASS, FAIL, INVALID or ABORTED; the report is HTML, JSON and JUnit XML.
     workflows.argoproj.io/description: Proves that a backup can be restored.
     workflows.argoproj.io/title: Verify a backup
@@ -317,7 +318,7 @@ spec:
               default: ''
               path: /tmp/outputs/backup
           - name: rpo-seconds
-            description: Age of the data in the backup, in seconds.
+            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, the age of the data in the backup.'
             globalName: rpo-seconds
             valueFrom:
               default: ''
@@ -668,6 +669,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/restored
+          - name: replay
+            description: Whether the binlog archive is to be replayed on top of it.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/replay
       retryStrategy:
         backoff:
           duration: "2s"
@@ -815,6 +821,153 @@ spec:
             path: /tmp/outputs/checks.json
             s3:
               key: runs/{{workflow.name}}/{{workflow.uid}}/checks.json
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+    - name: verify-replay
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - verify-replay
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: bucket
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-backup-key
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-backup-key
+                key: previous
+                optional: true
+        image: ghcr.io/tiphys/step:0.1.0
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "250m"
+            memory: "320Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        artifacts:
+          - name: order-json
+            path: /tmp/inputs/order.json
+      outputs:
+        artifacts:
+          - name: replay-json
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/replay.json
+            s3:
+              key: runs/{{workflow.name}}/{{workflow.uid}}/replay.json
       retryStrategy:
         backoff:
           duration: "2s"
@@ -974,6 +1127,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/rto-seconds
+          - name: rpo-seconds
+            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, the age of the data in the backup.'
+            globalName: rpo-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rpo-seconds
           - name: report
             description: Path of the HTML report in the bucket.
             globalName: report
@@ -1142,6 +1301,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/rto-seconds
+          - name: rpo-seconds
+            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, the age of the data in the backup.'
+            globalName: rpo-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/rpo-seconds
           - name: report
             description: Path of the HTML report in the bucket.
             globalName: report
@@ -1218,6 +1383,13 @@ spec:
                   from: '{{inputs.artifacts.order-json}}'
             template: verify-checks
             when: '{{steps.verify-restore.outputs.parameters.restored}} == true'
+        - - name: verify-replay
+            arguments:
+              artifacts:
+                - name: order-json
+                  from: '{{inputs.artifacts.order-json}}'
+            template: verify-replay
+            when: '{{steps.verify-restore.outputs.parameters.replay}} == true'
     - name: afterwards
       steps:
         - - name: verify-remove

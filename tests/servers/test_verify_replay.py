@@ -1,0 +1,80 @@
+"""What a verification finds in a real archive, replayed into a real server."""
+
+from datetime import UTC, datetime
+
+import pytest
+from backup_server import lone_server, test_address, versity_bucket
+from binlog_help import Archived, purge, sql
+from mysql_group import ROOT, as_new
+
+from steps.dumps.catalog import read_catalog
+from steps.restore.rows import Target
+from steps.verify_backup import replay
+
+TABLE = ("CREATE SCHEMA shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)")
+
+
+@pytest.fixture(scope="module")
+def bucket(versitygw, tmp_path_factory):
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 51)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def scratch(tmp_path_factory):
+    with lone_server(tmp_path_factory.mktemp("scratch"), test_address(96, 52)) as made:
+        yield made
+        made.kill()
+
+
+@pytest.fixture
+def shop(server, bucket, scratch):
+    for each in (server, scratch):
+        as_new(each)
+    cluster = Archived([server], bucket)
+    for each in (server, scratch):
+        sql(each, *TABLE)
+    cluster.back_up()
+    return cluster
+
+
+def check(shop, scratch, *, live=True):
+    (backup,) = read_catalog(shop.bucket).latest(shop.name, "tiphys")
+    addresses = shop.addresses if live else {}
+    return replay.check_archive(shop.bucket, backup, Target(scratch.address, ROOT), lambda: (addresses, ROOT))
+
+
+def test_the_rpo_is_the_age_of_the_oldest_missing_write_before_the_replay(shop, scratch, monkeypatch):
+    archived = shop.commit("INSERT INTO shop.t VALUES (1)")
+    shop.catch_up()
+    found = check(shop, scratch)
+    assert (found.rpo_seconds, found.last_gtid, found.problem) == (0, str(archived), "")
+    assert sql(scratch, "TABLE shop.t") == [(1,)]
+
+    found = check(shop, scratch, live=False)
+    assert (found.rpo_seconds, found.transactions) == (None, 1) and "not compared" in found.notes[0]
+
+    times = [datetime.now(UTC)]
+    missing = shop.commit("INSERT INTO shop.t VALUES (2)")
+    monkeypatch.setattr(replay, "replay", lambda *_: times.append(datetime.now(UTC)) or {})
+    found = check(shop, scratch)
+    assert found.missing == str(missing) and 0 < found.rpo_seconds <= (times[1] - times[0]).total_seconds()
+
+
+def test_a_stopped_archiver_a_refused_transaction_damage_and_a_gap_are_named(shop, scratch):
+    assert "before this backup" in check(shop, scratch).problem
+
+    clash = shop.commit("INSERT INTO shop.t VALUES (1)")
+    sql(scratch, "INSERT INTO shop.t VALUES (1)")
+    shop.catch_up()
+    found = check(shop, scratch)
+    assert f"refuses transaction {clash}" in found.problem and found.rpo_seconds is None
+
+    file = shop.archive.extent().last.file
+    shop.bucket.put(file, shop.bucket.get(file)[::-1])
+    assert file in check(shop, scratch).problem
+
+    lost = shop.commit("INSERT INTO shop.t VALUES (2)")
+    purge(shop.primary)
+    shop.catch_up()
+    assert f"gap after this backup: {lost}" in check(shop, scratch).problem
