@@ -35,10 +35,10 @@ def build() -> WorkflowTemplate:
         summary="Restores a backup, or some tables of it.",
         description=DESCRIPTION,
         parameters=grouped(
-            workflow_parameters([restore, find_backup, deploy_cluster]),
+            [each for each in workflow_parameters([restore, find_backup, deploy_cluster]) if each.name != "grow-to"],
             {
                 "Point in time": ["until", "until-gtid", "before-gtid", "skip-gtid"],
-                "New cluster": [each.name for each in deploy_cluster.parameters if each.name != "cluster"],
+                "New cluster": [each.name for each in deploy_cluster.parameters if each.name != "cluster"] + ["clone"],
             },
         ),
     ) as template:
@@ -48,7 +48,7 @@ def build() -> WorkflowTemplate:
         restoring.name = "restore-backup"
         with Steps(name="restore"):
             call(find_backup, finding, when=CREATE)
-            version = "{{steps.find-backup.outputs.parameters.version}}"
-            call(deploy_cluster, deploying, when=CREATE, values={"version": version})
-            call(restore, restoring)
+            found = {name: f"{{{{steps.find-backup.outputs.parameters.{name}}}}}" for name in ("version", "servers")}
+            call(deploy_cluster, deploying, when=CREATE, values=found)
+            call(restore, restoring, values={"grow-to": "{{workflow.parameters.servers}}"})
     return template

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+import click
+
 from steps.declare import option, parameter, step, target_options
 from steps.dumps.metadata import RestorePlan, read_plan
 from steps.errors import Refused
@@ -14,6 +16,7 @@ from steps.mysql.connection import root_credentials
 from steps.mysql.innodbcluster import VERSION, release_of, version_for
 from steps.mysql.topology import read_topology
 from steps.restore import request
+from steps.restore.cloning import can_start_alone, is_worth_cloning
 from steps.restore.load import check_empty, check_tables, is_older
 from steps.restore.recovery import begun_backup
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
@@ -27,6 +30,7 @@ class FindBackupOutputs:
 
     found: str = parameter("The backup that will be restored.")
     version: str = parameter("Version for deploy-cluster: as asked for, else that of the backup's server.")
+    servers: int = parameter("Servers for deploy-cluster: one, if the others are to clone it afterwards.", default=3)
 
 
 @step("find-backup")
@@ -43,6 +47,13 @@ class FindBackupOutputs:
     help="MySQL version. Empty: the version of the server that was backed up.",
 )
 @recovery_options
+@option("--servers", type=click.IntRange(1, 9), default=3, help="Number of MySQL servers; odd numbers are best.")
+@option(
+    "--clone",
+    type=click.Choice(["auto", "always", "never"]),
+    default="auto",
+    help="Load one server and let the others clone it, which is faster for large backups. auto: from 32 MiB of rows.",
+)
 def find_backup(
     namespace: str,
     cluster: str,
@@ -56,6 +67,8 @@ def find_backup(
     until_gtid: str | None = None,
     before_gtid: str | None = None,
     skip_gtid: str | None = None,
+    servers: int = 3,
+    clone: str = "auto",
 ) -> FindBackupOutputs:
     """Find the backup, and read its description as restore does; changes nothing.
 
@@ -67,9 +80,11 @@ def find_backup(
     moment = parse_target(until, until_gtid, before_gtid, skip_gtid, partial=bool(schemas or tables))
     kube = client.connect(namespace)
     bucket = Bucket.from_environment(connections=16)
+    replayed = 0
     try:
         if moment:
-            backup = find_plan(bucket, backup, from_cluster or cluster, namespace, moment).backup.name
+            recovery = find_plan(bucket, backup, from_cluster or cluster, namespace, moment)
+            backup, replayed = recovery.backup.name, len(recovery.gtids)
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
         )
@@ -90,7 +105,8 @@ def find_backup(
         chunks=len(plan.chunks),
         server_version=plan.instance.server_version,
     )
-    return FindBackupOutputs(found.name, chosen)
+    cloning = clone == "always" or (clone == "auto" and is_worth_cloning(plan, replayed))
+    return FindBackupOutputs(found.name, chosen, 1 if cloning and can_start_alone(kube, cluster) else servers)
 
 
 def _version(plan: RestorePlan, asked: str | None) -> str:

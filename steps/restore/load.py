@@ -58,6 +58,7 @@ class RestoreOutputs:
     )
     verdict: str = parameter("complete, or incomplete if the server refused some objects.", is_global=True)
     missing_objects: str = parameter("Objects that are missing or incomplete, separated by commas.", is_global=True)
+    members_online: int = parameter("Number of members that are ONLINE.", is_global=True, default=1)
     transactions: int = parameter("Transactions replayed from the binlog archive.", is_global=True, default=0)
     last_gtid: str = parameter("The last of them.", is_global=True, default="")
     last_committed: str = parameter("When that was committed.", is_global=True, default="")

@@ -21,6 +21,7 @@ from steps.mysql.connection import Credentials, query, root_credentials
 from steps.mysql.replication_wait import wait_until_applied
 from steps.mysql.topology import read_topology
 from steps.restore import request
+from steps.restore.cloning import grow
 from steps.restore.foreign_dumps import log_disabled_events
 from steps.restore.load import RestoreOutputs, restore_from
 from steps.restore.recovery import begun_backup, recover
@@ -65,6 +66,12 @@ PRIMARY_SECONDS = 120.0
 )
 @option("--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that load rows.")
 @recovery_options
+@option(
+    "--grow-to",
+    type=click.IntRange(1, 9),
+    default=1,
+    help="With create: the servers that a cluster of one has in the end. The new ones clone the first.",
+)
 def restore(
     namespace: str,
     cluster: str,
@@ -81,6 +88,7 @@ def restore(
     until_gtid: str | None = None,
     before_gtid: str | None = None,
     skip_gtid: str | None = None,
+    grow_to: int = 1,
 ) -> RestoreOutputs:
     """Restore a backup from S3 into a cluster: all of it, or chosen schemas and tables.
 
@@ -122,6 +130,11 @@ def restore(
         # Nothing of ours removes what lies elsewhere, and other folders get no marks.
         with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():
             done = _on_primary(kube, cluster, work, foreign=not found.ours)
+    if create and done.members_online < grow_to:
+        began = time.monotonic()
+        online = grow(kube, cluster, _primary(kube, cluster), grow_to, done.seconds)
+        applied = round(done.seconds_applied + time.monotonic() - began, 3)
+        done = replaced(done, members_online=online, seconds_applied=applied)
     if done.verdict == "incomplete" and not accept_missing:
         raise Incomplete(
             f"{cluster} has the backup but for this: {done.missing_objects}. The log tells the server's "
@@ -151,11 +164,11 @@ def _on_primary(
                 if foreign:
                     log_disabled_events(connection)
                 gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-            began, credentials = time.monotonic(), target.credentials
-            wait_until_applied(read_topology(kube, cluster, credentials=credentials), credentials, gtids)
+            began, topology = time.monotonic(), read_topology(kube, cluster, credentials=target.credentials)
+            wait_until_applied(topology, target.credentials, gtids)
             waited = time.monotonic() - began
             log("restore-applied", seconds=round(waited, 3))
-            return replaced(done, seconds_applied=round(done.seconds + waited, 3))
+            return replaced(done, seconds_applied=round(done.seconds + waited, 3), members_online=topology.online)
         except Temporary as error:
             if not left:
                 raise

@@ -10,7 +10,7 @@ import subprocess
 import sys
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -95,11 +95,13 @@ def new_home(folder: Path) -> Settings:
     return settings
 
 
-def eventually(what: Callable[[], object], seconds: float = PATIENCE) -> None:
+def eventually(what, seconds=PATIENCE):
+    """Return the first true result of `what`."""
     deadline = time.monotonic() + seconds
-    while not what():
+    while not (found := what()):
         assert time.monotonic() < deadline, f"it did not happen within {seconds:.0f} s"
         time.sleep(0.05)
+    return found
 
 
 @contextmanager

@@ -11,6 +11,7 @@ from s3_real import own_s3
 from steps.dumps.layout import INSTANCE, backup_prefix
 from steps.errors import Refused
 from steps.kube import client
+from steps.restore import cloning
 from steps.restore import find_backup as module
 from steps.restore.find_backup import find_backup
 from steps.s3.bucket import Bucket
@@ -27,7 +28,14 @@ class Namespace:
     namespace = "tiphys"
 
     def find(self, resource, name):
-        return {"metadata": {"name": name}} if (resource, name) == ("innodbclusters", "there") else None
+        return (
+            {"metadata": {"name": name}, "spec": {"instances": 3}}
+            if (resource, name) == ("innodbclusters", "there")
+            else None
+        )
+
+    def all(self, resource, *_):
+        return [{"metadata": {"name": "datadir-deleted-2"}}] if resource == "persistentvolumeclaims" else []
 
 
 @pytest.fixture(scope="module")
@@ -44,13 +52,13 @@ def found(server, monkeypatch):
     monkeypatch.setattr(client, "connect", lambda _namespace: Namespace())
     monkeypatch.setattr(Bucket, "from_environment", lambda connections: Bucket(server.client, server.name))
     monkeypatch.setattr(Bucket, "close", lambda self: None)
-    monkeypatch.setattr(module, "_check_cluster_is_empty", lambda *_: None)
+    monkeypatch.setattr(module, "_check_cluster_is_empty", lambda *_, **__: None)
 
-    def look(version=None, cluster="new", of="9.7.4"):
+    def look(version=None, cluster="new", of="9.7.4", clone="auto"):
         described = json.loads((VECTOR / INSTANCE).read_text())
         server.put(backup_prefix(NAME) + INSTANCE, json.dumps({**described, "serverVersion": of}).encode())
         arguments = [f"--cluster={cluster}", f"--backup={NAME}", "--namespace=tiphys", f"--version={version or ''}"]
-        with find_backup.make_context("find-backup", arguments) as context:
+        with find_backup.make_context("find-backup", [*arguments, f"--clone={clone}"]) as context:
             return find_backup.function(**context.params)
 
     return look
@@ -81,3 +89,10 @@ def test_a_version_that_is_asked_for_wins_unless_the_backup_is_newer(found):
 def test_a_cluster_that_is_there_keeps_its_version(found):
     assert found(cluster="there").version == ""
     assert found("9.7.4", cluster="there").version == "9.7.4", "deploy-cluster says whether it has that one"
+
+
+def test_a_large_backup_is_loaded_into_one_server_unless_there_are_others_or_their_volumes(found, monkeypatch):
+    assert (found().servers, found(clone="always").servers) == (3, 1)
+    monkeypatch.setattr(cloning, "MIN_BYTES", 10)
+    assert (found().servers, found(clone="never").servers) == (1, 3)
+    assert found(cluster="there").servers == found(cluster="deleted").servers == 3

@@ -113,6 +113,13 @@ spec:
       - name: timeout-seconds
         description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
         value: "600"
+      - name: clone
+        description: 'New cluster: load one server and let the others clone it, which is faster for large backups. auto: from 32 MiB of rows.'
+        enum:
+          - auto
+          - always
+          - never
+        value: auto
   entrypoint: restore
   metrics:
     prometheus:
@@ -159,6 +166,8 @@ spec:
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--servers={{inputs.parameters.servers}}"
+          - "--clone={{inputs.parameters.clone}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -297,6 +306,8 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: servers
+          - name: clone
       outputs:
         parameters:
           - name: found
@@ -309,6 +320,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/version
+          - name: servers
+            description: 'Servers for deploy-cluster: one, if the others are to clone it afterwards.'
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/servers
       retryStrategy:
         backoff:
           duration: "2s"
@@ -431,6 +447,7 @@ spec:
           - "--until-gtid={{inputs.parameters.until-gtid}}"
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--grow-to={{inputs.parameters.grow-to}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -572,6 +589,7 @@ spec:
           - name: until-gtid
           - name: before-gtid
           - name: skip-gtid
+          - name: grow-to
       outputs:
         parameters:
           - name: backup
@@ -634,6 +652,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/missing-objects
+          - name: members-online
+            description: Number of members that are ONLINE.
+            globalName: members-online
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/members-online
           - name: transactions
             description: Transactions replayed from the binlog archive.
             globalName: transactions
@@ -703,6 +727,10 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: clone
+                  value: '{{workflow.parameters.clone}}'
             template: find-backup
             when: '{{workflow.parameters.create}} == true'
         - - name: deploy-cluster
@@ -711,7 +739,7 @@ spec:
                 - name: cluster
                   value: '{{workflow.parameters.cluster}}'
                 - name: servers
-                  value: '{{workflow.parameters.servers}}'
+                  value: '{{steps.find-backup.outputs.parameters.servers}}'
                 - name: routers
                   value: '{{workflow.parameters.routers}}'
                 - name: version
@@ -761,6 +789,8 @@ spec:
                   value: '{{workflow.parameters.before-gtid}}'
                 - name: skip-gtid
                   value: '{{workflow.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{workflow.parameters.servers}}'
             template: restore-backup
   volumes:
     - name: tiphys-scratch

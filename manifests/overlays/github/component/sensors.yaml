@@ -214,6 +214,7 @@ spec:
             {name="version", kind="text", may_be_empty=true, alphabet="0-9%.", first="0-9", last="0-9", form="version", series={"9.7"}, longest=12, pattern="[0-9][0-9.]*[0-9], at most 12 characters"},
             {name="storage", kind="text", alphabet="0-9A-Za-z%.", first="1-9", last="0-9A-Za-z", form="size", longest=16, pattern="[1-9][0-9A-Za-z.]*[0-9A-Za-z], at most 16 characters"},
             {name="timeout-seconds", kind="integer", least=10, most=7200},
+            {name="clone", kind="enum", allowed={"auto", "always", "never"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -221,7 +222,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["from-cluster"]="", ["create"]="boolean", ["schemas"]="names", ["tables"]="names", ["invisible-key"]="boolean", ["accept-missing"]="boolean", ["parallel"]="number", ["until"]="", ["until-gtid"]="", ["before-gtid"]="", ["skip-gtid"]="", ["servers"]="number", ["routers"]="number", ["version"]="version", ["storage"]="size", ["timeout-seconds"]="seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["from-cluster"]="", ["create"]="boolean", ["schemas"]="names", ["tables"]="names", ["invisible-key"]="boolean", ["accept-missing"]="boolean", ["parallel"]="number", ["until"]="", ["until-gtid"]="", ["before-gtid"]="", ["skip-gtid"]="", ["servers"]="number", ["routers"]="number", ["version"]="version", ["storage"]="size", ["timeout-seconds"]="seconds", ["clone"]="choice"})
     - name: rolling-restart
       eventName: dispatch
       eventSourceName: github
@@ -1524,7 +1525,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"from-cluster": "", "create": "false", "schemas": "", "tables": "", "invisible-key": "false", "accept-missing": "false", "parallel": "4", "until": "", "until-gtid": "", "before-gtid": "", "skip-gtid": "", "servers": "3", "routers": "2", "version": "", "storage": "5Gi", "timeout-seconds": "600"}'
+                  defaults: '{"from-cluster": "", "create": "false", "schemas": "", "tables": "", "invisible-key": "false", "accept-missing": "false", "parallel": "4", "until": "", "until-gtid": "", "before-gtid": "", "skip-gtid": "", "servers": "3", "routers": "2", "version": "", "storage": "5Gi", "timeout-seconds": "600", "clone": "auto"}'
                   template: restore
       rateLimit:
         requestsPerUnit: 5
@@ -1627,6 +1628,11 @@ spec:
                 dataKey: body.timeout-seconds
                 dependencyName: restore
                 value: "600"
+            - dest: spec.arguments.parameters.18.value
+              src:
+                dataKey: body.clone
+                dependencyName: restore
+                value: auto
             - dest: metadata.name
               src:
                 dataKey: run
@@ -1660,6 +1666,7 @@ spec:
                     - name: version
                     - name: storage
                     - name: timeout-seconds
+                    - name: clone
                 workflowTemplateRef:
                   name: restore
     - atLeastOnce: true
