@@ -35,6 +35,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "report": (RUNS, "Download the report of a run."),
     "undelivered": ("tiphys.commands.undelivered", "List accepted events that did not start a run."),
     "backups": (BACKUPS, "List backups, or show one."),
+    "binlogs": ("tiphys.commands.binlogs", "Search, check or export the binlog archive."),
     "doctor": ("tiphys.commands.doctor", "Check whether a cluster has all that Tiphys needs."),
     "install": ("tiphys.commands.install", "Install Tiphys in a cluster, or upgrade it."),
     "uninstall": ("tiphys.commands.uninstall", "Remove Tiphys from a cluster."),

@@ -110,6 +110,11 @@ class Extent:
     status: Status | None
 
     @property
+    def begin(self) -> datetime:
+        """The earliest moment that the archive reaches."""
+        return self.first.first_commit or self.first.newest
+
+    @property
     def complete_until(self) -> datetime:
         """The latest moment that the archive reaches."""
         return max(self.last.newest, self.status.complete_until) if self.status else self.last.newest

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from steps.binlogs.archive import Extent
@@ -47,3 +48,14 @@ def span_of(backup: Backup, extent: Extent) -> Span | None:
     gap = next((gap for gap in extent.last.gaps if not held.contains(gap.gtids)), None)
     begin = backup.begin + timedelta(seconds=1)  # a backup notes its moment in whole seconds
     return Span(begin, max(begin, gap.after if gap else extent.complete_until), gap)
+
+
+def recoverable_spans(backups: Iterable[Backup], extent: Extent) -> list[Span]:
+    """Return the moments that any of the backups leads to, the oldest first; spans that overlap are joined."""
+    joined: list[Span] = []
+    for span in sorted(filter(None, (span_of(backup, extent) for backup in backups)), key=lambda one: one.begin):
+        if not joined or span.begin > joined[-1].end:
+            joined.append(span)
+        elif span.end > joined[-1].end:
+            joined[-1] = replace(span, begin=joined[-1].begin)
+    return joined

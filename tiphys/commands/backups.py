@@ -12,7 +12,8 @@ from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError
 
 if TYPE_CHECKING:
-    from steps.dumps.catalog import Catalog
+    from steps.binlogs.spans import Span
+    from steps.dumps.catalog import Backup, Catalog
     from steps.prune_backups.retention import Decision
     from steps.s3.bucket import Bucket
 
@@ -24,7 +25,7 @@ _output = click.option(
     show_default=True,
     help="Output format.",
 )
-_endpoint = click.option(
+endpoint_option = click.option(
     "--endpoint", metavar="URL", help="S3 address to use from this machine. [default: from the Secret]"
 )
 
@@ -37,11 +38,12 @@ def backups() -> None:
 @backups.command("list")
 @click.option("-c", "--cluster", "only", metavar="NAME", help="Only the backups of this cluster.")
 @_output
-@_endpoint
+@endpoint_option
 @cluster_options
 def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str | None) -> None:
     """List all backups, newest first, and unfinished ones."""
     from steps.dumps.catalog import BACKUP_NAME, read_catalog
+    from tiphys.binlogs.status import span_text, span_values
     from tiphys.runs.backups import COLUMNS, backup_rows, omitted_lines, unfinished_lines, unreadable_lines, values_of
     from tiphys.runs.listing import table
     from tiphys.runs.s3 import bucket_of
@@ -49,18 +51,22 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
     with bucket_of(cluster, endpoint) as bucket:
         catalog = read_catalog(bucket)
         decisions = _decisions(cluster, bucket, catalog)
+        finished = [one for one in catalog.backups if only in (None, one.cluster)]
+        spans = _spans(bucket, finished)
 
     def is_selected(name: str) -> bool:
         match = BACKUP_NAME.fullmatch(name)
         return only is None or (match is not None and match["cluster"] == only)
 
-    finished = [one for one in catalog.backups if only in (None, one.cluster)]
     unfinished = [one for one in catalog.unfinished if is_selected(one.name)]
     unreadable = {name: why for name, why in catalog.unreadable.items() if is_selected(name)}
     if output != "table":
         _print(
             {
-                "backups": [values_of(one, decisions[one.name]) for one in finished],
+                "backups": [
+                    {**values_of(one, decisions[one.name]), "recoverable": span_values(spans.get(one.name))}
+                    for one in finished
+                ],
                 "unfinished": [
                     {"name": one.name, "bytes": one.size, "newest": one.newest.isoformat(), "ours": one.ours}
                     for one in unfinished
@@ -75,6 +81,13 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
     else:
         whose = f" of {only}" if only else ""
         click.echo(f"There is no finished backup{whose}; make one: tiphys submit backup -p cluster={only or '...'}")
+    if spans:
+        rows = [
+            {"name": one.name, "recoverable with binlogs": span_text(spans[one.name])}
+            for one in finished
+            if one.name in spans
+        ]
+        click.echo("\n" + "\n".join(table(rows, list(rows[0]))))
     if omitted := omitted_lines(finished):
         click.echo("\nWithout these broken views:\n" + "\n".join(omitted))
     if unfinished:
@@ -87,7 +100,7 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
 @click.argument("name")
 @click.option("-c", "--cluster", "source_cluster", metavar="NAME", help="Cluster that `latest` refers to.")
 @_output
-@_endpoint
+@endpoint_option
 @cluster_options
 def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output: str, endpoint: str | None) -> None:
     """Show the details of backup NAME.
@@ -98,6 +111,7 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
     from steps.dumps.catalog import read_catalog
     from steps.dumps.layout import backup_prefix
     from steps.dumps.manifest import MANIFEST, Manifest
+    from tiphys.binlogs.status import span_text, span_values
     from tiphys.runs.backups import page, values_of
     from tiphys.runs.s3 import bucket_of
 
@@ -112,12 +126,28 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
             raise ToolError(_explain_missing(catalog, name, source_cluster))
         backup, decision = matches[0], _decisions(cluster, bucket, catalog)[matches[0].name]
         manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST))
-        bucket_name = bucket.name
+        bucket_name, span = bucket.name, _spans(bucket, [backup]).get(backup.name)
     if output == "table":
         click.echo("\n".join(page(backup, manifest, decision, catalog.at, bucket_name)))
+        if span:
+            click.echo(f"With -p until=TIME: {span_text(span)}")
     else:
         more = {"files": len(manifest.files), "tables": manifest.tables, "keyless": manifest.keyless}
-        _print({**values_of(backup, decision), **more}, output)
+        _print({**values_of(backup, decision), **more, "recoverable": span_values(span)}, output)
+
+
+def _spans(bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
+    """Return the backups' spans. An archive that cannot be read must not hide the backups."""
+    from steps.errors import StepError
+    from tiphys.binlogs.status import backup_spans
+
+    try:
+        spans, problems = backup_spans(bucket, finished)
+    except StepError as error:
+        spans, problems = {}, [str(error)]
+    for problem in problems:
+        click.echo(f"Warning: {problem}", err=True)
+    return spans
 
 
 def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog) -> dict[str, Decision]:

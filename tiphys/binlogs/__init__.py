@@ -1,0 +1,1 @@
+"""What `tiphys binlogs` does: search the binlog archive, describe it, and export it."""

@@ -1,0 +1,158 @@
+"""Reads the archive of a cluster's name from a person's machine. The cluster itself need not exist."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import cached_property
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import click
+
+from steps.binlogs.archive import Archive, Extent, archives_of
+from steps.binlogs.documents import FOLDER, DamagedArchive, Piece
+from steps.binlogs.piece_file import open_file, open_piece
+from steps.dumps.encryption import SECRET, VARIABLES, Keyring
+from steps.s3.bucket import Bucket
+from tiphys.binlogs.summary import Summary, summarize
+from tiphys.binlogs.window import Window
+from tiphys.runs.api import Cluster
+from tiphys.runs.errors import Forbidden, NotFound, ToolError
+
+HOW_TO_ARCHIVE = 'To archive a cluster, give it the label tiphys.dev/binlogs: "on".'
+
+
+def archived_clusters(bucket: Bucket, namespace: str) -> list[str]:
+    """Return the names of the clusters that have an archive."""
+    return sorted(bucket.folders(f"{FOLDER}/{namespace}/"))
+
+
+def read_extents(bucket: Bucket, namespace: str, cluster: str) -> tuple[list[Extent], list[str]]:
+    """Return a cluster's readable histories, the newest first, and what is wrong with the others."""
+    extents, damage = [], list[str]()
+    with _noting(damage):
+        for archive in archives_of(bucket, namespace, cluster):
+            with _noting(damage):
+                extents.append(archive.extent())
+    return extents, damage
+
+
+def no_archive(bucket: Bucket, namespace: str, cluster: str) -> ToolError:
+    """Return the error for a cluster without an archive."""
+    others = ", ".join(name for name in archived_clusters(bucket, namespace) if name != cluster) or "none"
+    return ToolError(f"{namespace}/{cluster} has no binlog archive; clusters that have one: {others}. {HOW_TO_ARCHIVE}")
+
+
+class ArchiveReader:
+    """All histories of one cluster's name. It reads past damage, since the rest may hold what is looked for.
+
+    Attributes:
+        end: the latest moment that is archived.
+        damage: what could not be read so far.
+    """
+
+    def __init__(self, api: Cluster, bucket: Bucket, cluster: str) -> None:
+        if cluster not in archived_clusters(bucket, api.namespace):
+            raise no_archive(bucket, api.namespace, cluster)
+        extents, self.damage = read_extents(bucket, api.namespace, cluster)
+        if not extents:
+            raise ToolError(self.damage[0]) if self.damage else no_archive(bucket, api.namespace, cluster)
+        self._api, self._extents = api, extents[::-1]
+        self.end = max(extent.complete_until for extent in extents)
+
+    def warnings(self, window: Window) -> list[str]:
+        """Say which parts of a period the archive does not cover."""
+        found = [
+            f"The archive has a gap: {gap}."
+            for extent in self._overlapping(window)
+            for gap in extent.last.gaps
+            if gap.after <= window.end and gap.found >= window.begin
+        ]
+        if not any(one.begin <= window.begin and window.end <= one.complete_until for one in self._extents):
+            found.append(f"The archive covers only {self._coverage(window)}.")
+        return found
+
+    def search(self, window: Window, found: Callable[[Summary], None]) -> None:
+        """Pass each transaction of a period to `found`, in commit order."""
+        for archive, piece in self._pieces(window):
+            with _noting(self.damage), open_piece(archive.bucket, piece, self._keyring_for(piece)) as reader:
+                for transaction in reader.transactions():
+                    if window.begin <= transaction.committed <= window.end:
+                        found(summarize(transaction, reader, archive.history.id))
+
+    def export(self, window: Window, folder: Path) -> list[Piece]:
+        """Write the pieces that overlap a period as binary log files, whose names sort in commit order.
+
+        Raises:
+            ToolError: the folder is not empty or cannot be written; then no file is left in it.
+        """
+        exported: dict[Path, Piece] = {}
+        try:
+            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if any(folder.iterdir()):
+                raise ToolError(f"{folder} is not empty: name a new folder")
+            with TemporaryDirectory(dir=folder, prefix="incomplete-") as staging:
+                for archive, piece in self._pieces(window):
+                    path = Path(staging, Path(f"{archive.history.id}-{piece.number:010d}.binlog").name)
+                    path.touch(0o600)
+                    keyring = self._keyring_for(piece)
+                    with _noting(self.damage), open_file(archive.bucket, piece, keyring) as source:
+                        with path.open("wb") as target:
+                            shutil.copyfileobj(source, target)
+                        exported[path] = piece
+                for path in exported:
+                    path.rename(folder / path.name)
+        except OSError as error:
+            raise ToolError(f"cannot write to {folder}: {error.strerror}. Name another folder.") from error
+        return list(exported.values())
+
+    def _overlapping(self, window: Window) -> list[Extent]:
+        extents = [one for one in self._extents if one.begin <= window.end and window.begin <= one.complete_until]
+        if not extents:
+            problem = f"nothing is archived from {window}. Check the zone; the archive covers {self._coverage(window)}."
+            raise ToolError(" ".join([problem, *self.damage]))
+        return extents
+
+    def _coverage(self, window: Window) -> str:
+        return " and ".join(str(Window(one.begin, one.complete_until, window.focus)) for one in self._extents)
+
+    def _pieces(self, window: Window) -> Iterator[tuple[Archive, Piece]]:
+        for extent in self._overlapping(window):
+            # From one earlier: `find` passes over a damaged manifest, which has to be reported.
+            first = max(extent.find(lambda piece: piece.newest >= window.begin) - 1, extent.first.number)
+            last = min(extent.find(lambda piece: piece.newest > window.end), extent.last.number)
+            quiet = not sys.stderr.isatty()
+            with click.progressbar(range(first, last + 1), label="Reading", file=sys.stderr, hidden=quiet) as numbers:
+                for number in numbers:
+                    with _noting(self.damage):
+                        piece = extent.archive.piece(number)
+                        if piece.first_commit and piece.first_commit <= window.end and piece.newest >= window.begin:
+                            yield extent.archive, piece
+
+    def _keyring_for(self, piece: Piece) -> Keyring | None:
+        return self._keyring if piece.stored.get("encryption") else None
+
+    @cached_property
+    def _keyring(self) -> Keyring | None:
+        if keyring := Keyring.read(os.environ):
+            return keyring
+        try:
+            secret = self._api.secret(SECRET)
+        except (NotFound, Forbidden) as error:
+            raise ToolError(
+                f"the archive is encrypted, and the Secret {SECRET} cannot be read ({error.message}). "
+                "Put the key into the environment variable TIPHYS_BACKUP_KEY."
+            ) from error
+        return Keyring.read({variable: secret.get(key, "") for variable, key in VARIABLES.items()})
+
+
+@contextmanager
+def _noting(damage: list[str]) -> Iterator[None]:
+    try:
+        yield
+    except DamagedArchive as error:
+        damage.append(str(error))

@@ -1,0 +1,174 @@
+"""Counts the rows of row events. An event does not store their number, so each value has to be stepped over.
+
+Layouts: `rows_event.h` and `calc_field_size()` in `libs/mysql/binlog/event` of MySQL's source.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import lru_cache
+from itertools import islice
+from typing import NamedTuple
+
+from steps.binlogs.events import HEADER, Event, packed_integer
+
+TABLE_MAP, _FIRST_V2_EVENT, _PARTIAL_UPDATE = 19, 30, 39
+ROW_EVENTS = {23: "insert", 24: "update", 25: "delete", 30: "insert", 31: "update", 32: "delete", 39: "update"}
+TABLE_ID = slice(HEADER.size, HEADER.size + 6)
+_BODY = TABLE_ID.stop + 2
+
+_FLOAT, _DOUBLE, _VARCHAR, _BIT, _TYPED_ARRAY = 4, 5, 15, 16, 20
+_VECTOR, _JSON, _DECIMAL, _ENUM, _SET, _BLOB, _STRING, _GEOMETRY = 242, 245, 246, 247, 248, 252, 254, 255
+_FIXED_BYTES = {1: 1, 2: 2, 3: 4, 6: 0, 7: 4, 8: 8, 9: 3, 10: 3, 11: 3, 12: 8, 13: 1, 14: 3}
+"""Types without metadata: integers, dates, and times in their old format."""
+_TEMPORAL_BYTES = {17: 4, 18: 5, 19: 3}
+"""TIMESTAMP, DATETIME and TIME, without their fraction."""
+
+
+class Width(NamedTuple):
+    """The room that values take: `fixed` bytes, then a length of `prefix` bytes and as many bytes as that says."""
+
+    fixed: int = 0
+    prefix: int = 0
+
+
+class TableMap(NamedTuple):
+    """The table that row events refer to; `columns` is None if one has a type that is unknown here."""
+
+    schema: str
+    table: str
+    columns: tuple[Width, ...] | None
+    json_columns: int
+
+
+class EventBody:
+    """Reads an event from an offset up to its checksum, holding one chunk at a time."""
+
+    def __init__(self, event: Event, offset: int, checksum_bytes: int) -> None:
+        self._chunk, self._at, self._rest = event.data, offset, iter(event.rest)
+        self.remaining: int = HEADER.unpack_from(event.data)[3] - checksum_bytes - offset
+
+    def skip(self, size: int) -> None:
+        """Step over bytes; `remaining` becomes negative if there are fewer."""
+        self._at += size
+        self.remaining -= size
+
+    def read(self, size: int) -> bytes:
+        """Return the next bytes, fewer only at the end."""
+        size = max(min(size, self.remaining), 0)
+        data = self._chunk[self._at : self._at + size]
+        while len(data) < size:
+            self._at -= len(self._chunk)
+            self._chunk = next(self._rest)
+            data += self._chunk[max(self._at, 0) : self._at + size]
+        self.skip(size)
+        return data
+
+    def integer(self, size: int) -> int:
+        """Return the next bytes as a number; 0 beyond the end, as after `skip`."""
+        if size > self.remaining:
+            self.skip(size)
+        return int.from_bytes(self.read(size), "little")
+
+
+def read_table_map(event: Event, checksum_bytes: int) -> TableMap:
+    """Return what a table map event says."""
+    return _parse_table_map(event.data[_BODY : len(event.data) - checksum_bytes])
+
+
+def count_rows(event: Event, table: TableMap, checksum_bytes: int) -> int | None:
+    """Return how many rows a row event changes; None if its layout is unknown here."""
+    if table.columns is None:
+        return None
+    extra = int.from_bytes(event.data[_BODY : _BODY + 2], "little") if event.type >= _FIRST_V2_EVENT else 0
+    column_count, offset = packed_integer(event.data, _BODY + extra)
+    body = EventBody(event, offset, checksum_bytes)
+    images = [
+        _image(table.columns, body.integer(_bitmap_bytes(column_count)))
+        for _ in range(2 if ROW_EVENTS[event.type] == "update" else 1)
+    ]
+    if not any(image.null_bytes for image in images):  # a minimal image of nothing but defaults
+        return 1
+    rows, partial = 0, event.type == _PARTIAL_UPDATE
+    while body.remaining > 0:
+        for is_after_image, image in enumerate(images):
+            if partial and is_after_image and body.integer(1):
+                body.skip(_bitmap_bytes(table.json_columns))  # which are diffs; those have a length like values
+            for fixed, prefix in _row_layout(image, body.integer(image.null_bytes)):
+                body.skip(fixed)
+                if prefix:
+                    body.skip(body.integer(prefix))
+        rows += 1
+    return rows if body.remaining == 0 else None
+
+
+class _Image:
+    """The columns of a before or after image; hashed by identity, which is cheap enough for every row."""
+
+    def __init__(self, columns: tuple[Width, ...], present: int) -> None:
+        self.columns = [width for index, width in enumerate(columns) if present >> index & 1]
+        self.null_bytes = _bitmap_bytes(len(self.columns))
+
+
+_image = lru_cache(maxsize=256)(_Image)
+
+
+@lru_cache(maxsize=1024)
+def _row_layout(image: _Image, nulls: int) -> list[Width]:
+    """Return the widths of a row's values, with neighbours of a fixed size joined."""
+    layout, fixed = [], 0
+    for index, width in enumerate(image.columns):
+        if not nulls >> index & 1:
+            fixed += width.fixed
+            if width.prefix:
+                layout.append(Width(fixed, width.prefix))
+                fixed = 0
+    return [*layout, Width(fixed)] if fixed else layout
+
+
+@lru_cache(maxsize=256)
+def _parse_table_map(body: bytes) -> TableMap:
+    fields, at = [], 0
+    for terminator in (1, 1, 0, 0):
+        length, at = packed_integer(body, at)
+        fields.append(body[at : at + length])
+        at += length + terminator
+    schema, table, types, metadata = fields
+    unread = iter(metadata)
+    try:
+        columns = tuple([_width(code, unread) for code in types])
+    except (KeyError, StopIteration):
+        columns = None
+    return TableMap(schema.decode(errors="replace"), table.decode(errors="replace"), columns, types.count(_JSON))
+
+
+def _width(code: int, metadata: Iterator[int]) -> Width:
+    """Return the width of a column type, and consume its metadata."""
+    if code in (_FLOAT, _DOUBLE):
+        return Width(next(metadata))
+    if code in (_BLOB, _JSON, _GEOMETRY, _VECTOR):
+        return Width(prefix=next(metadata))
+    if code in _TEMPORAL_BYTES:
+        return Width(_TEMPORAL_BYTES[code] + (next(metadata) + 1) // 2)
+    if code == _TYPED_ARRAY:  # the hidden column of a multi-valued index, stored as JSON
+        if (element := next(metadata)) == _VARCHAR:
+            list(islice(metadata, 3))
+        else:
+            _width(element, metadata)
+        return Width(prefix=4)
+    if code not in (_VARCHAR, _BIT, _DECIMAL, _STRING):
+        return Width(_FIXED_BYTES[code])
+    first, second = next(metadata), next(metadata)
+    if code == _VARCHAR:
+        return Width(prefix=2 if second else 1)
+    if code == _BIT:
+        return Width(second + bool(first))
+    if code == _DECIMAL:
+        return Width(sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in (first - second, second)))
+    if first in (_ENUM, _SET):
+        return Width(second)
+    return Width(prefix=1 if first == _STRING else 2)  # a CHAR over 255 bytes keeps its length's high bits in `first`
+
+
+def _bitmap_bytes(bits: int) -> int:
+    return (bits + 7) // 8

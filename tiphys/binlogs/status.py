@@ -1,0 +1,109 @@
+"""The output of `tiphys binlogs status`, and the spans in `tiphys backups`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from steps.binlogs.archive import Extent
+from steps.binlogs.documents import Gap, iso
+from steps.binlogs.spans import Span, recoverable_spans, span_of
+from steps.dumps.catalog import Backup, Catalog
+from steps.s3.bucket import Bucket
+from tiphys.binlogs.reading import read_extents
+from tiphys.binlogs.text import wrap
+from tiphys.runs.backups import age
+
+SILENT_SECONDS = 60.0
+"""An archiver whose status is older than this and its allowed lag counts as stopped."""
+
+
+def backup_spans(bucket: Bucket, backups: Sequence[Backup]) -> tuple[dict[str, Span], list[str]]:
+    """Return the span of each backup that has one by its name, and what is wrong with unreadable histories."""
+    spans, damage = {}, []
+    for namespace, cluster in sorted({(one.namespace, one.cluster) for one in backups}):
+        extents, problems = read_extents(bucket, namespace, cluster)
+        damage += problems
+        for extent in reversed(extents):
+            spans.update({one.name: span for one in backups if (span := span_of(one, extent))})
+    return spans, damage
+
+
+def span_values(span: Span | None) -> dict[str, Any] | None:
+    """Return a span as plain values."""
+    if span is None:
+        return None
+    return {"begin": iso(span.begin), "end": iso(span.end), "gap": span.gap and _gap_values(span.gap)}
+
+
+def span_text(span: Span) -> str:
+    """Return a span in whole seconds; `until` takes both of its ends."""
+    return f"{_time(span.begin)} to {_time(span.end)}{' (gap)' if span.gap else ''}"
+
+
+def history_values(extent: Extent, catalog: Catalog, *, newest: bool) -> dict[str, Any]:
+    """Return a history as plain values; `newest` says whether it is the last one of its cluster's name."""
+    history, status, state = extent.archive.history, extent.status, _state(extent, catalog.at, newest)
+    lag = max((catalog.at - extent.complete_until).total_seconds(), 0)
+    return {
+        "name": history.name,
+        "namespace": history.namespace,
+        "cluster": history.cluster,
+        "id": history.id,
+        "parent": history.parent or None,
+        "state": state,
+        "problem": (status and status.problem) or None,
+        "lastSeen": status and iso(status.written),
+        "lagSeconds": None if state == "ended" else round(lag),
+        "begin": iso(extent.begin),
+        "end": iso(extent.complete_until),
+        "recoverable": [span_values(span) for span in recoverable_spans(catalog.backups, extent)],
+        "gaps": [_gap_values(gap) for gap in _gaps(extent)],
+    }
+
+
+def history_lines(extent: Extent, catalog: Catalog, *, newest: bool) -> Iterator[str]:
+    """Yield the same as text."""
+    history, state = extent.archive.history, _state(extent, catalog.at, newest)
+    spans = recoverable_spans(catalog.backups, extent)
+    facts = [
+        ("state", state if state == "ended" else f"{state}, {age(extent.complete_until, catalog.at)} behind"),
+        ("problem", extent.status.problem if extent.status and state != "ended" else ""),
+        ("parent", history.parent),
+        ("archived", span_text(Span(extent.begin, extent.complete_until))),
+        *(("recoverable", text) for text in list(map(span_text, spans)) or ["nothing: it continues no backup"]),
+        *(("gap", str(gap)) for gap in _gaps(extent)),
+    ]
+    if state == "stopped":
+        facts.append(("next step", "if the cluster exists, check its label tiphys.dev/binlogs and `tiphys runs`"))
+    elif state != "ended" and (not spans or spans[-1].gap):
+        facts.append(("next step", f"tiphys submit backup -p cluster={history.cluster}"))
+    yield from wrap(history.name)
+    for label, text in facts:
+        yield from wrap(text, f"  {label:<13}")
+
+
+def _state(extent: Extent, now: datetime, newest: bool) -> str:
+    status = extent.status
+    last_seen, max_lag = (status.written, status.max_lag_seconds) if status else (extent.last.newest, 0)
+    if now - last_seen > timedelta(seconds=max(SILENT_SECONDS, max_lag)):
+        return "stopped" if newest else "ended"
+    if status is None:
+        return "starting"
+    if status.problem:
+        return "interrupted"
+    return "lagging" if now - extent.complete_until > timedelta(seconds=max_lag) else "archiving"
+
+
+def _gaps(extent: Extent) -> list[Gap]:
+    """Return the gaps that have not been pruned away."""
+    return [gap for gap in extent.last.gaps if gap not in extent.first.gaps]
+
+
+def _gap_values(gap: Gap) -> dict[str, str]:
+    return {"gtids": str(gap.gtids), "after": iso(gap.after), "found": iso(gap.found)}
+
+
+def _time(time: datetime) -> str:
+    return f"{time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
