@@ -40,7 +40,7 @@ WITHHELD: dict[str, frozenset[str]] = {
     "backup": frozenset({"include", "exclude"}),
     # Any server option at all: files that mysqld writes anywhere, logins without a password. And who may break a
     # cluster without being asked is not for those to say who may ask for it to be broken; nor whether it has backups.
-    "deploy-cluster": frozenset({"mycnf", "environment", "drills", "backups"}),
+    "deploy-cluster": frozenset({"mycnf", "environment", "drills", "backups", "binlogs"}),
     # To stop a whole cluster is for people, too.
     "failover-drill": BRAKES | APPLICATION | {"allow-outage"},
     # As of a single drill; and what an entry of its list may say besides a fault's name is narrowed below.
@@ -52,7 +52,7 @@ WITHHELD: dict[str, frozenset[str]] = {
     # A caller may have the rules applied that the cluster's owner has set, and none of his own.
     "prune-backups": frozenset(RetentionRules.names()),
     # Moves aside what is there; and what deploy-cluster withholds.
-    "restore": frozenset({"replace", "mycnf", "environment", "drills", "backups"}),
+    "restore": frozenset({"replace", "mycnf", "environment", "drills", "backups", "binlogs"}),
     # Sets a guard aside.
     "scale-cluster": frozenset({"allow-outage"}),
     "rolling-restart": APPLICATION | {"allow-outage"},

@@ -60,6 +60,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "Restart every server, one after another, the primary last.",
     ),
     "scale-cluster": ("steps.scale_cluster.step:scale_cluster", "Change the number of servers and routers."),
+    "schedule-binlogs": ("steps.schedule_binlogs.step:schedule_binlogs", "Keep the binlog archivers running."),
     "set-config": ("steps.set_config.step:set_config", "Set server variables on every member, or on none."),
     "set-topology": ("steps.set_topology.step:set_topology", "Let every member take writes, or one alone again."),
     "start-for-clusters": (

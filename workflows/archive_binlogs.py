@@ -6,12 +6,14 @@ from hera.workflows import WorkflowTemplate
 
 from steps.archive_binlogs.step import archive_binlogs
 from workflows.pack import container, runbook, workflow_parameters
+from workflows.sizes import ARCHIVING
 
 DESCRIPTION = """\
 Copies every transaction of a cluster to S3 within seconds, so that `restore` can go back to any moment. It reads a
 secondary as a replica does, and another member when that one fails.
 
-It runs for as long as the cluster has the label `tiphys.dev/binlogs: "on"`. A schedule starts it for each such cluster.
+It runs for as long as the cluster has the label `tiphys.dev/binlogs: "on"`. A schedule starts it for each such cluster,
+with the parameters in the cluster's annotation `tiphys.dev/archive-binlogs`, such as `max-lag-seconds=30`.
 """
 
 
@@ -25,7 +27,10 @@ def build() -> WorkflowTemplate:
         parameters=workflow_parameters([archive_binlogs]),
         mutex="binlogs-{{workflow.parameters.cluster}}",
         limited=False,
+        service_account="tiphys-binlogs",
     ) as template:
         template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
-        container(archive_binlogs, s3=True, backup_key=True)
+        archiver = container(archive_binlogs, s3=True, backup_key=True, size=ARCHIVING)
+        # Its emptyDir would keep the cluster autoscaler from ever removing its node.
+        archiver.annotations = {"cluster-autoscaler.kubernetes.io/safe-to-evict": "true"}
     return template

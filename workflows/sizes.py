@@ -39,5 +39,8 @@ MOVING = _size("250m", "320Mi", "2Gi")
 """A step that moves rows. A backup takes its parameter `memory`, 256 MiB unless told otherwise; 32 connections, the
 most there are, can use no more than 1812 MiB (:mod:`steps.backup.memory`)."""
 
+ARCHIVING = _size("100m", "288Mi", "512Mi")
+"""The archiver of binlogs, which stays below 256 MiB whatever a transaction's size."""
+
 EVENTS = {"requests": {"cpu": "50m", "memory": "64Mi"}, "limits": {"memory": "256Mi"}}
 """A pod of an EventSource or a Sensor."""

@@ -30,6 +30,7 @@ resources:
   - workflows/restore.yaml
   - workflows/rolling-restart.yaml
   - workflows/scale-cluster.yaml
+  - workflows/schedule-binlogs.yaml
   - workflows/set-config.yaml
   - workflows/set-topology.yaml
   - workflows/start-game-days.yaml

@@ -108,6 +108,24 @@ rules:
     resources: ["pods"]
     verbs: ["list"]
 ---
+# What archive-binlogs needs: the cluster's object, its servers, and its root password to create its own MySQL account.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-binlogs
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  - apiGroups: ["mysql.oracle.com"]
+    resources: ["innodbclusters"]
+    verbs: ["get", "list"]
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["list"]
+---
 # What verify-backup needs: it makes a scratch cluster with a Secret of its own, and removes both with the volumes. A
 # Role cannot say "only those it made"; the step checks the label and the uid.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -231,11 +249,12 @@ rules:
     verbs: ["list"]
   - apiGroups: ["argoproj.io"]
     resources: ["workflowtemplates"]
-    resourceNames: ["backup", "verify-backup", "prune-backups", "game-day"]
+    resourceNames: ["backup", "verify-backup", "prune-backups", "game-day", "archive-binlogs"]
     verbs: ["get"]
+  # Delete replaces archivers that are outdated or lost. A Role cannot say "only runs of that template".
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
-    verbs: ["get", "list", "create"]
+    verbs: ["get", "list", "create", "delete"]
 ---
 # What game-day needs: it starts drills' runs, answers for the approval that it has got itself, stops what still runs,
 # and looks the cluster over between them; the drills have their own accounts. Patch may change any run of the namespace:
@@ -398,6 +417,9 @@ roleRef:
   kind: Role
   name: tiphys-executor
 subjects:
+  - kind: ServiceAccount
+    name: tiphys-binlogs
+    namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-runbooks
     namespace: tiphys
@@ -652,4 +674,19 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: tiphys-schedules
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-binlogs
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-binlogs
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-binlogs
     namespace: tiphys

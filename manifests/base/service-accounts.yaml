@@ -21,6 +21,14 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
+# For archive-binlogs, which only reads.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-binlogs
+  labels:
+    app.kubernetes.io/part-of: tiphys
+---
 # For verify-backup, which makes a scratch cluster and removes it.
 apiVersion: v1
 kind: ServiceAccount

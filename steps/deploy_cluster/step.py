@@ -9,6 +9,7 @@ import click
 
 from steps.declare import option, parameter, step, target_options
 from steps.deploy_cluster.refusal import rejection_error
+from steps.deploy_cluster.request import DeployRequest
 from steps.deploy_cluster.write_check import prove_write
 from steps.errors import Refused, Temporary
 from steps.kube import client
@@ -89,6 +90,12 @@ class DeployClusterOutputs:
     help="Whether the schedules make, verify and prune backups of this cluster. keep: no change; off in a new cluster.",
 )
 @option(
+    "--binlogs",
+    type=click.Choice(["on", "off", KEEP]),
+    default=KEEP,
+    help="Whether every transaction is archived for point-in-time recovery. keep: no change; off in a new cluster.",
+)
+@option(
     "--timeout-seconds",
     type=click.IntRange(10, 7200),
     default=600,
@@ -106,6 +113,7 @@ def deploy_cluster(
     drills: str,
     backups: str,
     timeout_seconds: int,
+    binlogs: str = KEEP,
 ) -> DeployClusterOutputs:
     """Create an InnoDBCluster, or bring an existing one to what is asked.
 
@@ -115,7 +123,7 @@ def deploy_cluster(
     """
     started = time.monotonic()
     kube = client.connect(namespace)
-    request = ClusterRequest(
+    request = DeployRequest(
         servers=servers,
         routers=routers,
         version=version or "",
@@ -124,6 +132,7 @@ def deploy_cluster(
         environment=environment,
         drills=drills,
         backups=backups,
+        binlogs=binlogs,
     )
     if warning := even_count_warning(servers):
         log("warning-given", message=warning)

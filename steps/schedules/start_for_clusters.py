@@ -27,10 +27,12 @@ from steps.parameters import NAMESPACE_NAME, OBJECT_NAME
 from steps.s3.bucket import Bucket
 
 BACKUP, VERIFY, PRUNE, GAME_DAY = "backup", "verify-backup", "prune-backups", "game-day"
+ARCHIVE = "archive-binlogs"
 OPT_IN = {BACKUP: BACKUPS_LABEL, VERIFY: BACKUPS_LABEL, PRUNE: BACKUPS_LABEL, GAME_DAY: GAME_DAY_LABEL}
 """Label of an InnoDBCluster whose value "on" asks for regular runs of a template."""
 
 FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
+    ARCHIVE: {},
     BACKUP: {},
     VERIFY: {"backup": "latest"},
     PRUNE: {"dry-run": "false"},

@@ -317,7 +317,11 @@ def test_every_template_that_changes_a_cluster_holds_its_lock() -> None:
 
     free = {"check-cluster", "verify-backup"}
     # Both start runs that hold the cluster's: who held it meanwhile would wait for himself.
-    own = {"game-day": "game-day-{{workflow.parameters.cluster}}", "start-game-days": "start-game-days"}
+    own = {
+        "archive-binlogs": "binlogs-{{workflow.parameters.cluster}}",
+        "game-day": "game-day-{{workflow.parameters.cluster}}",
+        "start-game-days": "start-game-days",
+    }
     for _, _, made in all_built():
         name = made["metadata"]["name"]
         if made["kind"] == "WorkflowTemplate" and name not in free:

@@ -258,6 +258,14 @@ def test_runs_that_go_on_keep_their_rights(kube: Kube) -> None:
     run("uninstall", "--yes", "--force")
 
 
+def test_archivers_go_with_the_installation(kube: Kube) -> None:
+    install()
+    archiver = {**argo("Workflow", "archiver"), "spec": {"workflowTemplateRef": {"name": "archive-binlogs"}}}
+    kube.create(archiver)
+    assert "Workflow/archiver" in run("uninstall", "--yes").output
+    assert kube.find(archiver) is None
+
+
 def test_a_field_that_somebody_else_applies_is_not_taken(kube: Kube) -> None:
     install()
     bus = {"apiVersion": "argoproj.io/v1alpha1", "kind": "EventBus", "metadata": {"name": "default"}}

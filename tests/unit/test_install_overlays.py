@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from overlay_help import MANIFESTS, Object, named
 
+from steps.binlogs import source_server
 from tiphys.install import images, kustomize, pack
 from tiphys.runs.errors import ToolError
 
@@ -74,7 +75,13 @@ def test_policies_cover_every_pod_that_the_pack_has_argo_make() -> None:
         chosen = [one for one in policies if selects(one["podSelector"], pod)]
         assert len(chosen) == 1, f"{pod} is covered by {len(chosen)} policies"
         assert chosen[0]["policyTypes"] == ["Ingress", "Egress"]
-        if pod.get("eventsource-name") != "runbooks" and "eventbus-name" not in pod:
+        if "workflows.argoproj.io/workflow" in pod:
+            (rule,) = chosen[0]["ingress"]
+            (peer,) = rule["from"]
+            assert rule["ports"] == [{"port": source_server.PORT, "protocol": "TCP"}]
+            assert selects(peer["podSelector"], {"mysql.oracle.com/cluster": "demo", "component": "mysqld"})
+            assert not selects(peer["podSelector"], {"mysql.oracle.com/cluster": "demo", "component": "mysqlrouter"})
+        elif pod.get("eventsource-name") != "runbooks" and "eventbus-name" not in pod:
             assert chosen[0]["ingress"] == [], f"{pod} can be reached"
     assert not any(selects(one["podSelector"], {"mysql.oracle.com/cluster": "demo"}) for one in policies)
 

@@ -83,6 +83,7 @@ def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
     namespaces = [one for one in installed if one["kind"] == "Namespace"]
     kept = [one for one in installed if one["kind"] == "Secret" and keep_secrets]
     going = [one for one in installed if one not in namespaces and one not in kept]
+    going += [run for run in _active_runs(kube) if _archives_binlogs(run)]
     going = [*sorted(going, key=order.sort_key, reverse=True), parent]
     own_names = {display_name(one) for one in going}
     others = [one for one in all_objects(kube) if one not in own_names]
@@ -112,16 +113,25 @@ def all_objects(kube: Kube) -> list[str]:
 
 def blocking_work(kube: Kube) -> list[str]:
     """Return the reasons not to uninstall now: active runs, and changes of drills that are not undone."""
-    lines = []
-    try:
-        resource = kube.resource("argoproj.io/v1alpha1", "Workflow")
-        runs = kube.all(resource, "workflows.argoproj.io/completed!=true")
-        lines += [f"run {one['metadata']['name']} has not ended" for one in runs]
+    lines = [f"run {run['metadata']['name']} has not ended" for run in _active_runs(kube) if not _archives_binlogs(run)]
+    with contextlib.suppress(NotFound):
         journal = kube.cluster.config_map(BOOK)
         lines += [f"changes of {key} are not undone yet (ConfigMap {BOOK})" for key in sorted(journal)]
-    except (NotFound, UnknownKind):
-        pass
     return lines
+
+
+def _active_runs(kube: Kube) -> list[Object]:
+    try:
+        return kube.all(kube.resource("argoproj.io/v1alpha1", "Workflow"), "workflows.argoproj.io/completed!=true")
+    except (NotFound, UnknownKind):
+        return []
+
+
+def _archives_binlogs(run: Object) -> bool:
+    """Tell whether a run is an archiver or its schedule: there always is one, and it can be ended at any moment."""
+    template = (run["spec"].get("workflowTemplateRef") or {}).get("name")
+    schedule = (run["metadata"].get("labels") or {}).get("workflows.argoproj.io/cron-workflow")
+    return template == "archive-binlogs" or schedule == "schedule-binlogs"
 
 
 def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> list[str]:

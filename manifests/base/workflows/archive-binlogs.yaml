@@ -8,7 +8,8 @@ metadata:
       Copies every transaction of a cluster to S3 within seconds, so that `restore` can go back to any moment. It reads a
       secondary as a replica does, and another member when that one fails.
 
-      It runs for as long as the cluster has the label `tiphys.dev/binlogs: "on"`. A schedule starts it for each such cluster.
+      It runs for as long as the cluster has the label `tiphys.dev/binlogs: "on"`. A schedule starts it for each such cluster,
+      with the parameters in the cluster's annotation `tiphys.dev/archive-binlogs`, such as `max-lag-seconds=30`.
     workflows.argoproj.io/description: Copies every transaction to S3 within seconds.
     workflows.argoproj.io/title: Archive binlogs
   labels:
@@ -45,12 +46,15 @@ spec:
     runAsUser: 65532
     seccompProfile:
       type: RuntimeDefault
-  serviceAccountName: tiphys-runbooks
+  serviceAccountName: tiphys-binlogs
   synchronization:
     mutexes:
       - name: binlogs-{{workflow.parameters.cluster}}
   templates:
-    - name: archive-binlogs
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
+      name: archive-binlogs
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -168,8 +172,8 @@ spec:
           limits:
             memory: "512Mi"
           requests:
-            cpu: "50m"
-            memory: "128Mi"
+            cpu: "100m"
+            memory: "288Mi"
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

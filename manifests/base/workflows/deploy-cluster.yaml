@@ -57,6 +57,13 @@ spec:
           - "off"
           - keep
         value: keep
+      - name: binlogs
+        description: 'Whether every transaction is archived for point-in-time recovery. keep: no change; off in a new cluster.'
+        enum:
+          - "on"
+          - "off"
+          - keep
+        value: keep
       - name: timeout-seconds
         description: Seconds to wait until all members are ONLINE and all Routers are ready.
         value: "600"
@@ -104,6 +111,7 @@ spec:
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
           - "--backups={{inputs.parameters.backups}}"
+          - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--namespace={{workflow.namespace}}"
         command:
@@ -140,6 +148,7 @@ spec:
           - name: environment
           - name: drills
           - name: backups
+          - name: binlogs
           - name: timeout-seconds
       outputs:
         parameters:

@@ -110,6 +110,13 @@ spec:
           - "off"
           - keep
         value: keep
+      - name: binlogs
+        description: 'New cluster: whether every transaction is archived for point-in-time recovery. keep: no change; off in a new cluster.'
+        enum:
+          - "on"
+          - "off"
+          - keep
+        value: keep
       - name: timeout-seconds
         description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
         value: "600"
@@ -343,6 +350,7 @@ spec:
           - "--environment={{inputs.parameters.environment}}"
           - "--drills={{inputs.parameters.drills}}"
           - "--backups={{inputs.parameters.backups}}"
+          - "--binlogs={{inputs.parameters.binlogs}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
           - "--namespace={{workflow.namespace}}"
         command:
@@ -379,6 +387,7 @@ spec:
           - name: environment
           - name: drills
           - name: backups
+          - name: binlogs
           - name: timeout-seconds
       outputs:
         parameters:
@@ -754,6 +763,8 @@ spec:
                   value: '{{workflow.parameters.drills}}'
                 - name: backups
                   value: '{{workflow.parameters.backups}}'
+                - name: binlogs
+                  value: '{{workflow.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
             template: deploy-cluster

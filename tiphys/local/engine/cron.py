@@ -27,6 +27,9 @@ PUNCTUAL = timedelta(seconds=10)
 """How late a run may begin that has no startingDeadlineSeconds: the engine was up, only busy."""
 LAST_SCHEDULE = "cronworkflows.argoproj.io/last-used-schedule"
 """Argo's annotation: a time that a new schedule would have had in the past is not made up for."""
+CLUSTER_SELECTOR = "tiphys.dev/cluster-selector"
+"""Annotation of a schedule that does nothing unless an InnoDBCluster has these labels. Unlike Argo, the engine skips
+such runs, so that an idle platform starts no process each minute."""
 
 
 @dataclass
@@ -252,7 +255,7 @@ class CronController:
         for name in actions.delete:
             await self._end_run("delete", name, key[0])
         status: Json = actions.status
-        if actions.run is not None:
+        if actions.run is not None and await self._has_work(cron):
             status = await self._run(cron, actions.run, status)
         if actions.considered is not None:
             self._considered[uid] = actions.considered
@@ -260,6 +263,11 @@ class CronController:
         if actions.next is None:
             return None
         return max(0.01, (actions.next - datetime.now(UTC)).total_seconds() + 0.01)
+
+    async def _has_work(self, cron: Json) -> bool:
+        meta = cron["metadata"]
+        selector = (meta.get("annotations") or {}).get(CLUSTER_SELECTOR)
+        return not selector or bool(await self.kube.list("innodbclusters", meta["namespace"], labels=selector))
 
     async def _run(self, cron: Json, scheduled: datetime, status: Json) -> Json:
         """Create the run, and return the status that knows of it."""

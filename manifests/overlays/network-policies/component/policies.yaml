@@ -1,7 +1,8 @@
 # Who reaches the pack's pods, and whom they reach. They name the pods that Argo makes for the pack, by Argo's labels,
 # and none of a MySQL cluster: what may reach your databases is for you to say.
 #
-# Steps: nobody reaches them. They reach DNS, MySQL and Router (of any cluster of this namespace, and mysqld's
+# Steps: only MySQL servers reach them, at the port where restore and verify-backup serve the binlog archive.
+# They reach DNS, MySQL and Router (of any cluster of this namespace, and mysqld's
 # admin port), the API server, and S3. The API server's address and that of S3 differ from cluster to cluster, so
 # their ports stand here: 443 and 6443; 80, 443, 7070 and 9000. `tiphys install` adds the port of your S3 server.
 apiVersion: networking.k8s.io/v1
@@ -18,7 +19,17 @@ spec:
   policyTypes:
     - Ingress
     - Egress
-  ingress: []
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              component: mysqld
+            matchExpressions:
+              - key: mysql.oracle.com/cluster
+                operator: Exists
+      ports:
+        - port: 3307
+          protocol: TCP
   egress:
     - ports:
         - port: 53

@@ -1,0 +1,172 @@
+"""The runs of one cluster that the schedule starts and replaces. The Workflows themselves are its only state."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+
+import click
+
+from steps.archive_binlogs.step import archive_binlogs
+from steps.dumps.catalog import parse_time
+from steps.errors import BadParameters
+from steps.health.binlog_status import BinlogStatus
+from steps.kube.client import Kube, Object
+from steps.kube.errors import NotFound
+from steps.kube.pods import name_of
+from steps.log import log
+from steps.schedules.start_for_clusters import (
+    ARCHIVE,
+    BACKUP,
+    CLUSTER_LABEL,
+    FAILED,
+    TEMPLATE_LABEL,
+    TRIGGER_LABEL,
+    create_run,
+    new_workflow,
+)
+
+REASON_LABEL = "tiphys.dev/binlog-backup"
+"""Label of a backup run that names the history and gap it is for, so that attempts can be counted."""
+FIRST_BACKOFF, MAX_BACKOFF = timedelta(minutes=5), timedelta(hours=6)
+MAX_SILENCE = timedelta(minutes=10)
+"""After this, an archiver counts as lost: a pod on a dead node stays Running. One huge transaction takes less."""
+ENDED_RUNS_KEPT = 2
+
+
+def live_runs(kube: Kube) -> list[Object]:
+    """Return the runs of the namespace that have not ended."""
+    return [run for run in kube.all("workflows", "workflows.argoproj.io/completed!=true") if _is_live(run)]
+
+
+class ClusterRuns:
+    """Starts and replaces the runs of one cluster.
+
+    Args:
+        kube: client for its namespace.
+        cluster: the InnoDBCluster.
+        live: from `live_runs`.
+        now: the time of this pass.
+
+    Attributes:
+        started: names of the runs that it has started.
+    """
+
+    def __init__(self, kube: Kube, cluster: Object, live: Sequence[Object], now: datetime) -> None:
+        self._kube, self.cluster, self._now = kube, cluster, now
+        self.name = name_of(cluster)
+        self._live = [run for run in live if _arguments(run).get("cluster") == self.name]
+        self.started: list[str] = []
+
+    @property
+    def being_restored(self) -> bool:
+        """Whether a restore is still creating the cluster; an archiver would take its backup's GTIDs for a gap."""
+        return any(_arguments(run).get("create") == "true" for run in self._running("restore"))
+
+    def ensure_archiver(self, template: Object) -> None:
+        """Start an archiver unless one runs with the template's image and the annotated parameters.
+
+        Raises:
+            BadParameters: the annotation is invalid. An archiver runs all the same.
+        """
+        try:
+            wanted = self._new_run(template, self.cluster)
+            _check_arguments(wanted, self._kube.namespace)
+        except BadParameters:
+            self._replace_archivers(template, self._new_run(template, {"metadata": {"name": self.name}}))
+            raise
+        for run in self._running(ARCHIVE):
+            scheduled = (run["metadata"].get("labels") or {}).get(TRIGGER_LABEL) == "schedule"
+            if scheduled and _arguments(run) != _arguments(wanted):
+                self._remove(run, "the cluster's annotation has changed")
+        self._replace_archivers(template, wanted)
+
+    def remove_silent_archivers(self, status: BinlogStatus) -> None:
+        """Remove archivers that have stopped writing; the next pass starts another."""
+        for run in self._running(ARCHIVE):
+            if min(status.silence, self._now - _created(run)) > MAX_SILENCE + status.max_lag:
+                self._remove(run, f"it has written nothing for {status.silence.total_seconds():.0f} s")
+
+    def ensure_backup(self, status: BinlogStatus) -> None:
+        """Start a backup if the archive needs one; the pause doubles with each attempt that did not help.
+
+        Raises:
+            BadParameters: the cluster's annotation for backups is invalid, or selects tables.
+        """
+        if not status.needs_backup or self._running(BACKUP):
+            return
+        reason = status.history + (f"-{status.open_gaps[-1].found:%Y%m%d-%H%M%S}" if status.open_gaps else "")
+        if attempts := self._kube.all("workflows", f"{CLUSTER_LABEL}={self.name},{REASON_LABEL}={reason}"):
+            last = max(attempts, key=name_of)  # names end in their time
+            finished = (last.get("status") or {}).get("finishedAt")
+            pause = min(FIRST_BACKOFF * 2 ** min(len(attempts) - 1, 10), MAX_BACKOFF)
+            if (due := (parse_time(finished) if finished else self._now) + pause) > self._now:
+                log("backup-postponed", cluster=self.name, last=name_of(last), until=due.isoformat(timespec="seconds"))
+                return
+        run = self._new_run(self._kube.get("workflowtemplates", BACKUP), self.cluster)
+        if _arguments(run).get("include"):
+            raise BadParameters(
+                "its annotation tiphys.dev/backup has include=, and binlogs cannot be replayed on such a backup; "
+                f"use exclude=, or run `tiphys submit backup -p cluster={self.name}`"
+            )
+        run["metadata"]["labels"][REASON_LABEL] = reason
+        self._start(run)
+
+    def _replace_archivers(self, template: Object, wanted: Object) -> None:
+        for run in self._running(ARCHIVE):
+            stored = (run.get("status") or {}).get("storedWorkflowTemplateSpec")
+            if stored and _images(stored) != _images(template["spec"]):
+                self._remove(run, "another version of Tiphys is installed")
+        if self._running(ARCHIVE):
+            return
+        # Owned by the template, so that it ends with the installation, however that is removed.
+        owner = {"apiVersion": wanted["apiVersion"], "kind": "WorkflowTemplate", "name": ARCHIVE}
+        wanted["metadata"]["ownerReferences"] = [{**owner, "uid": template["metadata"]["uid"]}]
+        self._start(wanted)
+        selector = f"{CLUSTER_LABEL}={self.name},{TEMPLATE_LABEL}={ARCHIVE},{TRIGGER_LABEL}=schedule"
+        ended = [run for run in self._kube.all("workflows", selector) if not _is_live(run)]
+        for run in sorted(ended, key=_created)[:-ENDED_RUNS_KEPT]:
+            self._remove(run, "newer ones have ended since")
+
+    def _running(self, template: str) -> list[Object]:
+        return [run for run in self._live if (run["spec"].get("workflowTemplateRef") or {}).get("name") == template]
+
+    def _new_run(self, template: Object, cluster: Object) -> Object:
+        return new_workflow(template, cluster, f"{self._now:%Y%m%d-%H%M%S}")
+
+    def _start(self, run: Object) -> None:
+        if create_run(self._kube, run):
+            self.started.append(name_of(run))
+
+    def _remove(self, run: Object, reason: str) -> None:
+        """Delete a run: unlike Stop, that frees its mutex even if its node is gone."""
+        with suppress(NotFound):
+            self._kube.delete("workflows", name_of(run), uid=run["metadata"]["uid"])
+        self._live = [other for other in self._live if other is not run]
+        log("run-removed", run=name_of(run), reason=reason)
+
+
+def _check_arguments(run: Object, namespace: str) -> None:
+    options = [f"--{name}={value}" for name, value in {**_arguments(run), "namespace": namespace}.items()]
+    try:
+        archive_binlogs.make_context(ARCHIVE, options)
+    except click.UsageError as error:
+        raise BadParameters(f"correct its annotation tiphys.dev/{ARCHIVE}: {error.format_message()}") from error
+
+
+def _is_live(run: Object) -> bool:
+    ended = (run.get("status") or {}).get("phase") in ("Succeeded", *FAILED)
+    return not (ended or run["metadata"].get("deletionTimestamp"))
+
+
+def _created(run: Object) -> datetime:
+    return parse_time(run["metadata"]["creationTimestamp"])
+
+
+def _arguments(run: Object) -> dict[str, str]:
+    return {one["name"]: one.get("value", "") for one in (run["spec"].get("arguments") or {}).get("parameters") or []}
+
+
+def _images(spec: Object) -> set[str]:
+    return {one["container"]["image"] for one in spec.get("templates") or [] if "container" in one}

@@ -1,0 +1,189 @@
+"""The schedule of binlog archives, against an API server and S3, and within its account's rights."""
+
+import uuid
+from copy import copy
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from apiserver_help import ApiServer
+from backup_server import test_address, versity_bucket
+from binlog_help import Archived, sql
+from roles_help import may
+
+from steps.archive_binlogs.history import history_of
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import Piece
+from steps.deploy_cluster.request import DeployRequest
+from steps.dumps.catalog import FAIL, Verification, finished_backups
+from steps.errors import Temporary
+from steps.health.binlog_status import binlog_status
+from steps.kube import client
+from steps.mysql.gtid import GtidSet
+from steps.mysql.innodbcluster import new_cluster
+from steps.s3.bucket import Bucket
+from steps.schedule_binlogs.step import reconcile
+from steps.schedules.start_for_clusters import ScheduleProblem
+from workflows import archive_binlogs, backup
+
+
+@pytest.fixture(scope="module")
+def api(tmp_path_factory):
+    running = ApiServer(tmp_path_factory.mktemp("api"))
+    running.start()
+    yield running
+    running.stop()
+
+
+@pytest.fixture(scope="module")
+def bucket(versitygw, tmp_path_factory):
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 71)) as made:
+        yield made
+
+
+class Schedule:
+    """One cluster that has opted in, and the schedule with a clock of its own."""
+
+    def __init__(self, kube, bucket):
+        self.kube, self.bucket, self.now, self.name = kube, bucket, datetime.now(UTC), f"c{uuid.uuid4().hex[:8]}"
+        self.cluster = kube.create("innodbclusters", new_cluster(self.name, DeployRequest(1, 0, binlogs="on")))
+
+    def tick(self, minutes=1):
+        """Run it after so many minutes; return the runs that it started."""
+        self.now += timedelta(minutes=minutes)
+        limited = copy(self.kube)
+
+        def call(method, path, *rest, **more):
+            assert may("tiphys-schedules", method, path), (method, path)
+            return self.kube._call(method, path, *rest, **more)
+
+        limited._call = call
+        self.outputs = reconcile(limited, self.now)
+        return self.outputs.runs.split()
+
+    def runs(self):
+        return [run["metadata"]["name"] for run in self.kube.all("workflows")]
+
+    def fail(self, run):
+        self.kube.patch("workflows", run, {"status": {"phase": "Failed", "finishedAt": self.now.isoformat()}})
+
+    def annotate(self, template, text):
+        self.kube.annotate("innodbclusters", self.name, {f"tiphys.dev/{template}": text})
+
+    def begin_history(self, reaches=timedelta(days=1), **changes):
+        archive = Archive(self.bucket, replace(history_of(self.cluster, "group", "root"), **changes))
+        archive.append(Piece(number=0, known=GtidSet(), newest=self.now + reaches))
+        archive.save_history()
+
+
+@pytest.fixture
+def schedule(api, bucket, monkeypatch):
+    monkeypatch.setenv("KUBECONFIG", str(api.settings.kubeconfig))
+    monkeypatch.setattr(Bucket, "from_environment", lambda **_: bucket)
+    kube = client.connect("tiphys")
+    for resource in ("innodbclusters", "workflows", "workflowtemplates"):
+        for item in kube.all(resource):
+            kube.delete(resource, item["metadata"]["name"])
+    for module in (archive_binlogs, backup):
+        kube.create("workflowtemplates", module.build().to_dict())
+    kube.create("innodbclusters", new_cluster("other", DeployRequest(1, 0, backups="on")))
+    yield Schedule(kube, bucket)
+    kube.close()
+
+
+def test_one_archiver_runs_and_failed_ones_do_not_pile_up(schedule):
+    for _ in range(5):
+        (run,) = schedule.tick()
+        assert schedule.tick() == []
+        schedule.fail(run)
+    assert len(schedule.runs()) == 3
+
+
+def test_another_version_replaces_the_archiver(schedule):
+    (old,) = schedule.tick()
+    spec = archive_binlogs.build().to_dict()["spec"]
+    schedule.kube.patch("workflows", old, {"status": {"storedWorkflowTemplateSpec": spec}})
+    assert schedule.tick() == []
+    spec["templates"][0]["container"]["image"] += "-next"
+    schedule.kube.patch("workflowtemplates", "archive-binlogs", {"spec": spec})
+    assert schedule.tick() == schedule.runs() != [old]
+
+
+def test_only_a_valid_annotation_replaces_the_archiver(schedule):
+    schedule.tick()
+    schedule.annotate("archive-binlogs", "max-lag-seconds=30")
+    (run,) = schedule.tick()
+    parameters = schedule.kube.get("workflows", run)["spec"]["arguments"]["parameters"]
+    assert {"name": "max-lag-seconds", "value": "30"} in parameters
+    for text in ("max-lag-seconds=0", "lag=3"):
+        schedule.annotate("archive-binlogs", text)
+        with pytest.raises(ScheduleProblem, match=r"annotation tiphys.dev/archive-binlogs.*max-lag-seconds"):
+            schedule.tick()
+        assert schedule.runs() == [run]
+
+
+def test_a_silent_archiver_is_replaced(schedule):
+    (old,) = schedule.tick()
+    schedule.begin_history(reaches=timedelta(0))
+    schedule.tick(5)
+    assert old in schedule.runs() and schedule.outputs.stale == 1
+    schedule.tick(30)
+    assert old not in schedule.runs()
+    assert schedule.tick()[0].startswith("archive-binlogs-")
+
+
+def test_a_cluster_that_a_restore_creates_waits_for_it(schedule):
+    parameters = [{"name": "cluster", "value": schedule.name}, {"name": "create", "value": "true"}]
+    spec = {"workflowTemplateRef": {"name": "restore"}, "arguments": {"parameters": parameters}}
+    run = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": "restore-1"}, "spec": spec}
+    schedule.kube.create("workflows", run)
+    assert schedule.tick() == []
+    schedule.kube.patch("workflows", "restore-1", {"status": {"phase": "Succeeded"}})
+    assert schedule.tick()
+
+
+def test_failing_backups_are_retried_with_backoff(schedule):
+    schedule.begin_history(id="namesake", created=schedule.now - timedelta(days=1))
+    assert len(schedule.tick()) == 1, "only the archiver: that history is an earlier cluster's"
+    schedule.begin_history()
+    for pause in (5, 10, 20):
+        (run,) = schedule.tick()
+        assert run.startswith("backup-") and schedule.tick(60) == []
+        schedule.fail(run)
+        assert schedule.tick(pause - 1) == []
+    schedule.annotate("backup", "include=shop.*")
+    with pytest.raises(ScheduleProblem, match="has include="):
+        schedule.tick()
+
+
+def test_s3_is_not_needed_to_start_archivers_or_to_do_nothing(schedule, monkeypatch):
+    def away(**_):
+        raise Temporary("no answer")
+
+    monkeypatch.setattr(Bucket, "from_environment", away)
+    with pytest.raises(ScheduleProblem, match="S3: no answer") as caught:
+        schedule.tick()
+    assert schedule.runs() and (caught.value.outputs.stale, caught.value.outputs.lag_seconds) == (1, None)
+    schedule.kube.delete("innodbclusters", schedule.name)
+    assert schedule.tick() == []
+
+
+def test_a_real_archive_needs_a_backup_at_first_and_after_a_gap(server, bucket):
+    def status(**changes):
+        backups = [replace(one, **changes) for one in finished_backups(bucket)]
+        return binlog_status(shop.archive.extent(), backups, datetime.now(UTC))
+
+    shop = Archived([server], bucket)
+    shop.commit(f"CREATE SCHEMA {shop.name}", f"CREATE TABLE {shop.name}.t (id INT PRIMARY KEY)")
+    assert status().needs_backup
+    shop.back_up()
+    assert not status().needs_backup, "though the archive has not reached it"
+    assert status(verification=Verification(FAIL, datetime.now(UTC), None, None, "", "")).needs_backup
+    shop.commit(f"INSERT INTO {shop.name}.t VALUES (1)")
+    newest = sql(server, "FLUSH BINARY LOGS", "SHOW BINARY LOGS")[-1][0]
+    sql(server, f"PURGE BINARY LOGS TO '{newest}'")
+    shop.catch_up()
+    assert status().needs_backup and len(status().open_gaps) == 1
+    shop.back_up()
+    assert not status().needs_backup
+    shop.commit(f"DROP SCHEMA {shop.name}")
