@@ -14,6 +14,8 @@ only shows what would be removed, and which rule keeps the others.
 These backups always stay: the newest one, the newest with a verification that passed, the newest without one that
 failed, and any that is being read. For empty rules, the cluster's annotation `tiphys.dev/prune-backups` counts (such as
 `keep-daily=14 keep-monthly=12`), else the defaults.
+
+Archived binlogs from before the oldest kept backup are removed too.
 """
 
 

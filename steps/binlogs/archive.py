@@ -2,6 +2,7 @@
 
     history.json                              whose it is
     status.json                               the archiver's last word
+    start.json                                the first piece that pruning has kept; older ones do not count
     pieces/0000012/345.json                   manifest of piece 12345; a piece exists once this does
     files/0000012/345-RANDOM.binlog.zst       its events
 
@@ -10,6 +11,7 @@ A manifest is written only where there is none yet, so of two archivers one wins
 
 from __future__ import annotations
 
+import re
 import secrets
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
@@ -23,7 +25,9 @@ from steps.dumps.encryption import Cipher
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.s3.inventory import CONCURRENCY
 
+HISTORY, STATUS, START = "history.json", "status.json", "start.json"
 _PIECES_PER_FOLDER = 1000
+_PIECE_KEY = re.compile(r".*/\d{7}/\d{3}(\.json|-[0-9a-f]+\.binlog\.zst)")
 
 
 @dataclass(frozen=True)
@@ -48,11 +52,15 @@ class Archive:
 
     def save_history(self) -> None:
         """Make the history known to readers; its first piece must be there."""
-        self.bucket.put(f"{self.prefix}history.json", encode(self.history.document()))
+        self.bucket.put(self.prefix + HISTORY, encode(self.history.document()))
 
     def save_status(self, status: Status) -> None:
         """Write the archiver's status."""
-        self.bucket.put(f"{self.prefix}status.json", encode(status.document()))
+        self.bucket.put(self.prefix + STATUS, encode(status.document()))
+
+    def save_start(self, number: int) -> None:
+        """Make readers ignore the pieces before this one, so that those can be deleted in any order."""
+        self.bucket.put(self.prefix + START, encode({"piece": number}))
 
     def append(self, piece: Piece, cipher: Cipher | None = None) -> None:
         """Write a piece's manifest.
@@ -85,19 +93,35 @@ class Archive:
 
     def extent(self) -> Extent:
         """Return how far the history goes now; this takes a few requests however long it is."""
-        status, key = None, f"{self.prefix}status.json"
+        while True:
+            start = self._start()
+            try:
+                return self._extent_from(start)
+            except DamagedArchive:
+                if self._start() == start:  # otherwise it was pruned meanwhile
+                    raise
+
+    def _start(self) -> int:
+        key = self.prefix + START
+        try:
+            return decode(key, self.bucket.get(key), lambda document: int(document["piece"]))
+        except (ObjectNotFound, DamagedArchive):
+            return 0
+
+    def _extent_from(self, start: int) -> Extent:
+        status, key = None, self.prefix + STATUS
         # First, so that the pieces hold all that it promises. The archiver replaces a damaged one.
         with suppress(ObjectNotFound, DamagedArchive):
             status = decode(key, self.bucket.get(key), Status.parse)
         folders = sorted(self.bucket.folders(f"{self.prefix}pieces/"))
-        first = min(self._numbers_in(folders), default=0)
+        first = max(start, min(self._numbers_in(folders), default=0))
         last = max([*self._numbers_in(folders[::-1]), status.piece if status else 0])
         return Extent(self, self.piece(first), self.piece(last), status)
 
     def _numbers_in(self, folders: list[str]) -> list[int]:
         """Return the pieces of the first folder that has any."""
         listings = (self.bucket.keys(f"{self.prefix}pieces/{folder}/") for folder in folders)
-        return [piece_number(key) for key in next(filter(None, listings), {})]
+        return next(filter(None, ([piece_number(key) for key in keys if is_piece_key(key)] for keys in listings)), [])
 
 
 @dataclass(frozen=True)
@@ -138,10 +162,24 @@ def archives_of(bucket: Bucket, namespace: str, cluster: str) -> list[Archive]:
     """Return the histories of a cluster's name, the newest first."""
     found = []
     for folder in bucket.folders(prefix := f"{FOLDER}/{namespace}/{cluster}/"):
-        key = f"{prefix}{folder}/history.json"
         with suppress(ObjectNotFound):  # it is being begun, or removed
-            found.append(Archive(bucket, decode(key, bucket.get(key), History.parse)))
+            found.append(read_archive(bucket, f"{prefix}{folder}/"))
     return sorted(found, key=lambda archive: archive.history.created, reverse=True)
+
+
+def read_archive(bucket: Bucket, prefix: str) -> Archive:
+    """Return the history in a folder.
+
+    Raises:
+        ObjectNotFound: it is being begun, or removed.
+        DamagedArchive: its description cannot be read.
+    """
+    return Archive(bucket, decode(prefix + HISTORY, bucket.get(prefix + HISTORY), History.parse))
+
+
+def is_piece_key(key: str) -> bool:
+    """Tell a piece's manifest or file from what somebody else put beside it."""
+    return _PIECE_KEY.fullmatch(key) is not None
 
 
 def piece_number(key: str) -> int:

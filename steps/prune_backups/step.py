@@ -16,6 +16,7 @@ from typing import Any
 
 import click
 
+from steps.binlogs.documents import FOLDER as BINLOGS
 from steps.declare import artifact, option, outputs_folder, parameter, step, target_options
 from steps.dumps.catalog import (
     BACKUP_NAME,
@@ -24,6 +25,7 @@ from steps.dumps.catalog import (
     Backup,
     Catalog,
     UnfinishedBackup,
+    parse_time,
     read_catalog,
 )
 from steps.dumps.json_head import head_of
@@ -32,6 +34,7 @@ from steps.dumps.leases import active_leases
 from steps.dumps.manifest import MANIFEST, Manifest
 from steps.errors import BadParameters
 from steps.log import log
+from steps.prune_backups.binlogs import PrunedHistory, prune_binlogs
 from steps.prune_backups.retention import Candidate, Decision, RetentionRules, decide
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.s3.inventory import OpenUpload, abort_upload, delete_objects, list_objects, list_uploads, server_time
@@ -59,7 +62,7 @@ class PruneBackupsOutputs:
     removed: int = parameter("Backups that were removed, or would be in a dry run.", is_global=True)
     kept: int = parameter("Backups that stay.", is_global=True)
     leftovers: int = parameter("Unfinished backups and lost uploads that were removed, or would be.", is_global=True)
-    bytes: int = parameter("Bytes that were freed, or would be.", is_global=True)
+    bytes: int = parameter("Bytes that were freed, or would be, binlogs included.", is_global=True)
     plan: str = parameter("Summary in one line.", is_global=True)
     report: Path | None = artifact("Every decision with its reason, as JSON.", REPORT)
 
@@ -136,7 +139,7 @@ class PrunePlan:
     "--dry-run", type=click.BOOL, default=True, help="Only show what would be removed, and which rule keeps the others."
 )
 def prune_backups(namespace: str, cluster: str, dry_run: bool, **asked: int | None) -> PruneBackupsOutputs:
-    """Remove the backups of a cluster that no rule keeps, and what killed backups left behind.
+    """Remove the backups of a cluster that no rule keeps, binlogs that no backup needs, and what killed runs left.
 
     The newest backup always stays, the newest that was verified with PASS, the newest that no verification failed, and
     one that is being read. Rules that are not given come from the cluster's annotation tiphys.dev/prune-backups.
@@ -151,13 +154,16 @@ def prune_backups(namespace: str, cluster: str, dry_run: bool, **asked: int | No
         finish_removals(bucket, cluster, namespace, dry_run)
         catalog = read_catalog(bucket)
         plan = make_plan(bucket, catalog, cluster, namespace, rules)
-        if found is None and not half_gone:
+        if found is None and not half_gone and not bucket.folders(f"{BINLOGS}/{namespace}/{cluster}/"):
             check_known(plan, catalog, cluster, namespace)
         log_plan(plan, dry_run)
         kept_after_all = [] if dry_run else apply(bucket, plan)
+        created = parse_time(found["metadata"]["creationTimestamp"]) if found else None
+        gone = [*plan.removed, *(one.name for one in plan.leftovers)] if dry_run else []
+        binlogs = prune_binlogs(bucket, namespace, cluster, created=created, dry_run=dry_run, gone=gone)
     finally:
         bucket.close()
-    return _outputs(plan, kept_after_all, dry_run)
+    return _outputs(plan, kept_after_all, binlogs, dry_run)
 
 
 def read_rules(cluster: dict[str, Any] | None, asked: dict[str, int | None]) -> RetentionRules:
@@ -349,14 +355,19 @@ def finish_removals(bucket: Bucket, cluster: str, namespace: str, dry_run: bool)
             _remove_rest(bucket, name)
 
 
-def _outputs(plan: PrunePlan, kept_after_all: list[str], dry_run: bool) -> PruneBackupsOutputs:
+def _outputs(
+    plan: PrunePlan, kept_after_all: list[str], binlogs: list[PrunedHistory], dry_run: bool
+) -> PruneBackupsOutputs:
     gone = [name for name in plan.removed if name not in kept_after_all]
     size = sum(plan.sizes[name] for name in gone) + sum(one.size for one in plan.leftovers)
     kept = len(plan.decisions) - len(gone)
-    leftovers = len(plan.leftovers) + len(plan.uploads)
+    leftovers = len(plan.leftovers) + len(plan.uploads) + sum(one.uploads for one in binlogs)
     verb = "would remove" if dry_run else "removed"
     names = ", ".join(gone[:5]) + (f" and {len(gone) - 5} more" if len(gone) > 5 else "")
     line = f"{verb} {len(gone)} of {len(plan.decisions)} backups{': ' * bool(gone)}{names}; {leftovers} leftovers"
+    if binlogs:
+        line += f"; {sum(one.objects for one in binlogs)} objects of the binlog archive"
+        size += sum(one.bytes for one in binlogs)
     report = outputs_folder() / REPORT
     document = {
         "dryRun": dry_run,
@@ -366,6 +377,7 @@ def _outputs(plan: PrunePlan, kept_after_all: list[str], dry_run: bool) -> Prune
         "leftovers": [{"name": one.name, "bytes": one.size, "uploads": len(one.uploads)} for one in plan.leftovers],
         "uploads": [one.key for one in plan.uploads],
         "leftAlone": plan.notes,
+        "binlogs": [asdict(one) for one in binlogs],
     }
     report.write_text(json.dumps(document, indent=2) + "\n")
     return PruneBackupsOutputs(len(gone), kept, leftovers, size, line, report)

@@ -11,6 +11,8 @@ metadata:
       These backups always stay: the newest one, the newest with a verification that passed, the newest without one that
       failed, and any that is being read. For empty rules, the cluster's annotation `tiphys.dev/prune-backups` counts (such as
       `keep-daily=14 keep-monthly=12`), else the defaults.
+
+      Archived binlogs from before the oldest kept backup are removed too.
     workflows.argoproj.io/description: Removes the backups that no rule keeps.
     workflows.argoproj.io/title: Prune backups
   labels:
@@ -239,7 +241,7 @@ spec:
               default: ''
               path: /tmp/outputs/leftovers
           - name: bytes
-            description: Bytes that were freed, or would be.
+            description: Bytes that were freed, or would be, binlogs included.
             globalName: bytes
             valueFrom:
               default: ''

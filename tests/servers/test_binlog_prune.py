@@ -1,0 +1,237 @@
+"""Pruning the binlog archive in a real S3 server."""
+
+import itertools
+import json
+import os
+import uuid
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+
+import pytest
+from backup_server import lone_server, test_address, versity_bucket
+from binlog_help import Archived, sql
+from mysql_group import ROOT, as_new
+
+from steps.binlogs.archive import Archive, archives_of
+from steps.binlogs.documents import History, Piece
+from steps.binlogs.plan import RecoveryTarget, plan_recovery
+from steps.dumps.catalog import read_catalog
+from steps.dumps.leases import read_lease
+from steps.dumps.manifest import Manifest
+from steps.kube import client
+from steps.mysql.gtid import GtidSet
+from steps.prune_backups.binlogs import prune_binlogs
+from steps.prune_backups.step import prune_backups
+from steps.restore.recovery import recover
+from steps.restore.rows import Target
+from steps.s3.bucket import Bucket
+from steps.s3.inventory import delete_objects, list_uploads
+
+NOW = datetime.now(UTC).replace(microsecond=0)
+FIRST, LAST = 997, 1003
+"""Piece N holds transaction N. There is one every other day, in two folders."""
+
+
+def time_of(number):
+    return NOW - timedelta(days=2 * (LAST - number), hours=1)
+
+
+class Shop:
+    def __init__(self, bucket):
+        self.bucket, self.group = bucket, str(uuid.uuid4())
+        history = History(namespace="tiphys", cluster="shop", id="one", group=self.group, created=time_of(FIRST))
+        self.archive = Archive(bucket, history)
+        for number in range(FIRST, LAST + 1):
+            bucket.put(file := self.archive.new_file_key(number), b"x")
+            known, own = (GtidSet({self.group: ((first, number),)}) for first in (1, number))
+            times = dict.fromkeys(("newest", "first_commit", "last_commit"), time_of(number))
+            self.archive.append(Piece(number=number, known=known, gtids=own, file=file, size=1, **times))
+        self.archive.save_history()
+
+    def back_up(self, number, holds=None):
+        name, time = f"shop-{time_of(number):%Y%m%d-%H%M%S}", time_of(number).isoformat()
+        source = {"cluster": "shop", "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}
+        gtids = f"{self.group}:1-{holds or number}"
+        manifest = Manifest(name=name, gtid_executed=gtids, begin=time, end=time, tables={}, files={}, **source)
+        self.bucket.put(f"backups/{name}/tiphys.json", manifest.dump())
+        return name
+
+    def prune(self, created=None):
+        return prune_binlogs(self.bucket, "tiphys", "shop", created=created, dry_run=False)
+
+    def check_starts_at(self, number):
+        assert self.archive.extent().first.number == number
+        for kind in ("pieces", "files"):
+            assert len(self.bucket.keys(f"{self.archive.prefix}{kind}/")) == LAST - number + 1
+        self.check_recoverable()
+
+    def check_recoverable(self):
+        for backup in read_catalog(self.bucket).backups:
+            plan = plan_recovery(self.bucket, [backup], RecoveryTarget(), None)
+            assert len(plan.gtids | GtidSet.parse(backup.gtid_executed)) == LAST
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    return tmp_path_factory.mktemp("s3")
+
+
+@pytest.fixture(scope="module")
+def bucket(versitygw, folder):
+    with versity_bucket(folder, test_address(96, 61)) as made:
+        yield made
+
+
+@pytest.fixture
+def shop(bucket):
+    delete_objects(bucket, bucket.keys(""))
+    return Shop(bucket)
+
+
+@pytest.fixture
+def step(bucket, monkeypatch, tmp_path):
+    """Give a function that runs the whole step for a cluster that was deleted."""
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    monkeypatch.setattr(client, "connect", lambda _: SimpleNamespace(find=lambda *_: None))
+    monkeypatch.setattr(Bucket, "from_environment", lambda **_: bucket)
+    monkeypatch.setattr(bucket, "close", lambda: None)
+    return lambda keep, name="shop", dry_run=False: prune_backups.function("tiphys", name, dry_run, max_count=keep)
+
+
+def let_days_pass(folder):
+    for path in folder.rglob("*"):
+        os.utime(path, (NOW.timestamp() - 200_000,) * 2)
+
+
+def test_the_archive_follows_the_oldest_backup_that_is_kept_or_read(shop, bucket, step):
+    _, middle, _ = map(shop.back_up, (998, 1001, LAST))
+    before, planned = bucket.keys(""), step(2, dry_run=True)
+    assert bucket.keys("") == before
+    done = step(2)
+    assert (done.bytes, done.plan) == (planned.bytes, planned.plan.replace("would remove", "removed"))
+    assert json.loads(done.report.read_text())["binlogs"][0]["objects"] == 8
+    shop.check_starts_at(1001)
+    with read_lease(bucket, middle):
+        step(1)
+    shop.check_starts_at(1001)
+    step(1)
+    shop.check_starts_at(LAST)
+
+
+def test_gtids_decide_and_not_times(shop):
+    shop.back_up(1001)
+    shop.back_up(1002, holds=999)
+    shop.prune()
+    shop.check_starts_at(999)
+
+
+@pytest.mark.parametrize("file", ["a.tsv.zst", "tiphys.json"])
+def test_a_backup_that_is_under_way_or_unreadable_keeps_what_it_may_need(shop, bucket, file):
+    shop.back_up(LAST)
+    bucket.put(f"backups/shop-{time_of(1000):%Y%m%d-%H%M%S}/{file}", b"{")
+    shop.prune()
+    shop.back_up(1000, holds=999)
+    shop.check_starts_at(999)
+
+
+def test_a_history_without_backups_goes_only_when_its_cluster_and_archiver_are_gone(shop, bucket, folder, step):
+    step(1)
+    shop.check_starts_at(LAST - 1)
+    let_days_pass(folder)
+    shop.prune(created=shop.archive.history.created)
+    step(1, dry_run=True)
+    shop.check_starts_at(LAST - 1)
+    shop.prune(created=NOW)
+    assert bucket.keys("") == {}
+
+
+def test_orphans_and_uploads_go_after_a_day_and_foreign_objects_stay(shop, bucket, folder):
+    def litter():
+        keys = {shop.archive.new_file_key(number) for number in (1000, LAST + 1)}
+        for key in keys:
+            bucket.put(key, b"x")
+        return keys, bucket.client.create_multipart_upload(Bucket=bucket.name, Key=key)["UploadId"]
+
+    shop.back_up(FIRST)
+    bucket.put(f"{shop.archive.prefix}pieces/0000000/notes.txt", b"x")
+    bucket.put("binlogs/tiphys/shop/begun/pieces/0000000/000.json", b"x")
+    before = set(bucket.keys(""))
+    litter()
+    let_days_pass(folder)
+    young, upload = litter()
+    shop.prune()
+    assert set(bucket.keys("")) == before | young
+    assert [one.id for one in list_uploads(bucket, "binlogs/")] == [upload]
+
+
+def test_a_damaged_manifest_never_becomes_the_first(shop, bucket):
+    shop.back_up(1000)
+    bucket.put(shop.archive.manifest_key(1001), b"{")
+    shop.prune()
+    assert shop.archive.extent().first.number == 1000
+    bucket.put(shop.archive.manifest_key(LAST), b"{")
+    assert shop.prune()[0].reason.startswith("left alone")
+
+
+def test_a_reader_survives_pruning_between_its_requests(shop, bucket, monkeypatch):
+    shop.back_up(1001)
+
+    def get(key, original=bucket.get):
+        if key == shop.archive.manifest_key(FIRST):
+            monkeypatch.undo()
+            shop.prune()
+        return original(key)
+
+    monkeypatch.setattr(bucket, "get", get)
+    assert shop.archive.extent().first.number == 1001
+
+
+class Killed(BaseException):
+    pass
+
+
+@pytest.mark.parametrize("dead", [False, True])
+def test_a_run_may_be_killed_after_any_deletion(shop, bucket, folder, monkeypatch, dead):
+    if not dead:
+        shop.back_up(1001)
+    let_days_pass(folder)
+
+    def delete(key, original=bucket.delete):
+        if next(calls):
+            raise Killed
+        original(key)
+
+    monkeypatch.setattr(bucket, "delete", delete)
+    for _ in range(20):
+        calls = itertools.count()
+        with suppress(Killed):
+            shop.prune()
+            break
+        assert [one.extent().first.number for one in archives_of(bucket, "tiphys", "shop")] == ([] if dead else [1001])
+        shop.check_recoverable()
+    if dead:
+        assert bucket.keys("") == {}
+    else:
+        shop.check_starts_at(1001)
+
+
+@pytest.mark.soak
+def test_every_kept_backup_recovers_after_pruning_under_a_live_archiver(server, bucket, step, tmp_path):
+    shop = Archived([server], bucket)
+    shop.commit("CREATE SCHEMA shop", "CREATE TABLE shop.t (id SERIAL PRIMARY KEY)")
+    for _ in range(3):
+        shop.back_up()
+        shop.commit(*["INSERT INTO shop.t VALUES ()", "FLUSH BINARY LOGS"] * 3)
+    shop.catch_up()
+    with shop.archiving():
+        assert step(2, shop.name).removed == 1
+        shop.commit("INSERT INTO shop.t VALUES ()")
+    assert shop.archive.extent().first.number == 3
+    with lone_server(tmp_path, test_address(96, 62)) as copy:
+        for backup in read_catalog(bucket).of(shop.name, "tiphys"):
+            as_new(copy)
+            sql(copy, "RESET BINARY LOGS AND GTIDS")
+            recover(Target(copy.address, ROOT), plan_recovery(bucket, [backup], RecoveryTarget(), None))
+            assert sql(copy, "TABLE shop.t") == sql(server, "TABLE shop.t")
+        copy.kill()
