@@ -20,6 +20,8 @@ from tiphys.local.api.errors import AlreadyExists, ApiError
 from tiphys.local.api.registry import by_kind
 from tiphys.local.process.settings import NAMESPACE
 
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # libyaml is about ten times faster
+
 APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 FIRST = ("Namespace", "CustomResourceDefinition", "ServiceAccount", "Secret", "ConfigMap", "Role", "ClusterRole")
 LAST = ("CronWorkflow", "EventSource", "Sensor")
@@ -59,7 +61,7 @@ def read_folder(folder: Path) -> list[dict[str, Any]]:
     objects = []
     for file in _files(folder):
         try:
-            documents = list(yaml.safe_load_all(file.read_text()))
+            documents = list(yaml.load_all(file.read_text(), _LOADER))
         except (OSError, yaml.YAMLError) as error:
             raise ManifestError(f"{file} cannot be read: {error}") from error
         for document in documents:
