@@ -69,11 +69,13 @@ def patiently(*accounts: Account, socket: str) -> str:
     raise AssertionError("the server never answered")
 
 
-def test_a_server_from_empty_folder_to_group(socket: str) -> None:
+def test_a_server_from_empty_folder_to_group(socket: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(SqlError):
         Session(ADMIN.user, ADMIN.password, address=ADDRESS)
     assert patiently(ROOT, ADMIN, RECOVERY, socket=socket) == "fresh data"
+    monkeypatch.setattr("ssl.SSLContext.load_default_certs", lambda *_: pytest.fail("loaded unused certificates"))
     with Session(ROOT.user, ROOT.password, address=ADDRESS) as session:
+        assert session.rows("SHOW STATUS LIKE 'Ssl_cipher'")[0][1], "not encrypted"
         assert session.rows("SELECT @@gtid_executed, @@super_read_only") == [("", 1)], "no errant transaction"
     assert patiently(ROOT, ADMIN, RECOVERY, socket=socket) == "configured already"
 

@@ -17,6 +17,7 @@ from tiphys.local.operator.decide import (
     Join,
     Leave,
     SetSeeds,
+    awaits_expulsion,
     decide,
     seeds,
 )
@@ -87,6 +88,9 @@ def test_a_restarted_server_waits_until_its_group_has_expelled_its_last_life() -
     ]
     assert status(members) == "ONLINE_PARTIAL"
     assert actions(members) == []
+    diagnosis = diagnose(members, True, False)
+    assert [awaits_expulsion(server, diagnosis) for server in members] == [False, False, True]
+    assert not awaits_expulsion(member(3, outside(3)), diagnosis)
 
 
 def test_a_server_that_looks_for_its_group_by_itself_is_left_alone() -> None:

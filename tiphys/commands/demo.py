@@ -25,7 +25,7 @@ CLUSTER = "demo"
 FAULTS = {
     "crash": (
         "Killed the primary (kill -9). Writes fail until the group expels it and elects a new one. That wait is "
-        "MySQL's own: about 20 s by default. Then the old primary rejoins."
+        "MySQL's own: about 20 s by default. Then the old primary rejoins, in up to 20 s more."
     ),
     "switchover": "Asked the group to switch to another primary. Writes pause until the Routers follow.",
     "delete-pod": "Deleted the primary's pod. The group elects a new primary, and a new pod joins.",

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-import mysql.connector
+from mysql.connector.connection import MySQLConnection
 from mysql.connector.errors import Error as SqlError
+
+from steps.mysql.driver import Connection
 
 __all__ = ["Session", "SqlError"]
 
@@ -36,11 +38,12 @@ class Session:
             SqlError: there is no connection to be had.
         """
         endpoint: dict[str, Any] = {"unix_socket": socket} if socket else {"host": address, "port": 3306}
-        self._connection = mysql.connector.connect(
+        # `Connection` (TCP only) shares one TLS context; the driver's own loads the system's certificates each time.
+        connect = MySQLConnection if socket else Connection
+        self._connection = connect(
             **endpoint,
             user=user,
             password=password,
-            use_pure=True,
             autocommit=True,
             connection_timeout=CONNECT_SECONDS,
             read_timeout=read_seconds,

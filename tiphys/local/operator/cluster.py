@@ -16,6 +16,7 @@ from tiphys.local.innodbcluster.backup_spec import parse_init
 from tiphys.local.innodbcluster.spec import ClusterSpec, InvalidSpec, parse
 from tiphys.local.operator import ensure, versions
 from tiphys.local.operator.context import ClusterContext, SharedContext
+from tiphys.local.operator.decide import awaits_expulsion
 from tiphys.local.operator.diagnose import diagnose, has_many_primaries
 from tiphys.local.operator.group_recovery import GroupRecovery
 from tiphys.local.operator.member import Member, from_pod, going_since
@@ -39,6 +40,9 @@ BUSY_POLL_SECONDS = 0.3
 """Pause between looks while something is on its way."""
 INVALID_POLL_SECONDS = 10.0
 """The same while the spec asks for what cannot be; a change of it is seen at once."""
+EXPULSION_POLL_SECONDS = 0.1
+"""The same while a crashed server waits to be expelled. Its peers reconnect with a growing backoff: with MySQL's
+defaults, less than a second after the expulsion, and then not for another 7 s."""
 
 
 class ClusterController:
@@ -137,6 +141,8 @@ class ClusterController:
             self._metadata.start(spec, members, diagnosis)
             await self._metadata.restart_lost_routers(cluster, members, diagnosis)
             await ensure.ensure_routers(kube, spec, complete=len(diagnosis.online) >= spec.instances)
+        if any(awaits_expulsion(member, diagnosis) for member in members):
+            return EXPULSION_POLL_SECONDS
         complete = diagnosis.status == "ONLINE" and len(diagnosis.online) == len(pods) == spec.instances
         idle = complete and not context.tasks and not context.registrations.pending
         return POLL_SECONDS if idle else BUSY_POLL_SECONDS

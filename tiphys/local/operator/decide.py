@@ -108,6 +108,14 @@ def decide(members: Sequence[Member], diagnosis: Diagnosis, deleting: bool) -> l
     return actions
 
 
+def awaits_expulsion(member: Member, diagnosis: Diagnosis) -> bool:
+    """Whether a server has restarted, and cannot rejoin until the group expels its old incarnation."""
+    group, view = diagnosis.group, member.view
+    if group is None or view is None or view.state != "OFFLINE":
+        return False
+    return any(peer.uuid == view.uuid for peer in group.peers)
+
+
 def _decide_for_deleted(member: Member, diagnosis: Diagnosis, deleting: bool) -> Action | None:
     assert member.deleting is not None
     if not member.guarded:
