@@ -81,8 +81,9 @@ def test_up_status_down_up_again_and_purge(tmp_path: Path) -> None:
 
         assert tool(home, "up").returncode == 0, "the second start failed"
         assert tool(home, "token").stdout.strip() == token, "state did not outlive the platform"
-        assert tool(home, "down", "--purge").returncode == 0
-        assert not home.exists()
+        purge = tool(home, "down", "--purge")
+        assert purge.returncode == 0 and "stopping" not in purge.stdout + purge.stderr, "it waited for each part"
+        assert not home.exists() and of_platform(home) == []
     finally:
         clean(home)
 

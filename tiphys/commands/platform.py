@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shlex
 import shutil
 import signal
 import time
@@ -78,7 +79,7 @@ def up(
                 applied = asyncio.run(startup.bring_up(settings, live.show))
         except startup.UpError as error:
             raise click.ClickException(str(error)) from error
-    _print_next_steps(settings, was_up, f"manifests: {applied}" if applied else "no manifests were found")
+    _print_next_steps(settings, was_up, f"Manifests: {applied}" if applied else "No manifests were found")
 
 
 def _make_home(home: Path) -> None:
@@ -96,7 +97,7 @@ def _print_next_steps(settings: Settings, was_up: bool, applied: str) -> None:
     from tiphys.local.platform.free_addresses import mysql_port_conflict
     from tiphys.local.s3.state import State
 
-    click.echo(f"\nThe platform in {settings.home} {'was up already' if was_up else 'is up'}; {applied}.")
+    click.echo(f"\nThe platform in {settings.home} {'was up already' if was_up else 'is up'}.\n{applied}.")
     click.echo(f"S3: {State.load(settings.home).note}.")
     if conflict := mysql_port_conflict(settings):
         click.echo(f"Warning: {conflict}.")
@@ -107,7 +108,7 @@ def _print_next_steps(settings: Settings, was_up: bool, applied: str) -> None:
             "Note: KUBECONFIG is set, so commands such as `tiphys submit` use that cluster. To use this platform, run "
             "`unset KUBECONFIG`."
         )
-    home = "" if "TIPHYS_HOME" not in os.environ else f" --home {settings.home}"
+    home = "" if "TIPHYS_HOME" not in os.environ else f" --home {shlex.quote(str(settings.home))}"
     click.echo(
         "\nNext:\n"
         f"  tiphys{home} submit deploy-cluster -p cluster=demo --wait\n"
@@ -139,10 +140,10 @@ def down(purge: bool) -> None:
     """
     from tiphys.local.platform.live import LiveList
     from tiphys.local.platform.readiness import Readiness
-    from tiphys.local.platform.record import is_up
+    from tiphys.local.platform.record import is_up, other_files
     from tiphys.local.platform.shutdown import end_everything
     from tiphys.local.platform.status import active_runs
-    from tiphys.local.process.processes import of_platform
+    from tiphys.local.process.processes import end, of_platform
 
     home = default_home()
     if not is_up(home) and not of_platform(home):
@@ -151,6 +152,9 @@ def down(purge: bool) -> None:
         for line in asyncio.run(active_runs(Settings.load(home))) if is_up(home) else []:
             click.echo(line, err=True)
         with _explain_interrupt(), LiveList([]) as live:
+            if purge and not other_files(home):
+                # A clean shutdown of MySQL takes seconds, for data that is about to be deleted.
+                end(lambda: of_platform(home), grace=0.0)
             # More than once, because a waiting `tiphys up` may start the platform again meanwhile.
             for _ in range(DOWN_TRIES):
                 if is_up(home):
