@@ -32,6 +32,7 @@ NOW = "string(now().Unix())"
 DRILLS = ("failover-drill", "node-drain-drill")
 JUDGED = (*DRILLS, "game-day", "verify-backup")
 MEASURED = (*DRILLS, "rolling-restart", "switch-primary", "upgrade-cluster")
+BINLOG_SCHEDULE = "schedule-binlogs"
 
 _FAULTS = {"failover-drill": "{{workflow.parameters.fault}}", "node-drain-drill": "drain-node"}
 _LABELS = {
@@ -55,6 +56,7 @@ class Metric:
         labels: those that are known at the run's end, beside cluster_namespace and cluster.
         fixed: labels with a value of their own.
         counts: whether it is added up (a counter) or takes the last run's place (a gauge).
+        per_cluster: whether it has the label cluster; otherwise it is of a whole namespace.
     """
 
     name: str
@@ -65,11 +67,12 @@ class Metric:
     labels: tuple[str, ...] = ()
     fixed: Mapping[str, str] = field(default_factory=dict)
     counts: bool = False
+    per_cluster: bool = True
 
     @property
     def all_labels(self) -> tuple[str, ...]:
         """Names of its labels, in their order."""
-        return ("cluster_namespace", "cluster", *self.labels, *self.fixed)
+        return ("cluster_namespace", *(["cluster"] if self.per_cluster else []), *self.labels, *self.fixed)
 
     @property
     def seen_as(self) -> str:
@@ -161,7 +164,7 @@ METRICS = (
     ),
     _result_gauge(
         "tiphys_backup_rpo_seconds",
-        "Age of what the backup held when its last verification began, in seconds.",
+        "Seconds of writes that a recovery would have lost at the last verification, with the binlog archive if any.",
         "rpo-seconds",
         "verify-backup",
     ),
@@ -181,6 +184,24 @@ METRICS = (
         "members-online",
         "check-cluster",
     ),
+    # An archiver's own run never ends, so its schedule reports for it.
+    *(
+        _result_gauge(f"tiphys_binlog_{name}", meaning, result, BINLOG_SCHEDULE, per_cluster=False)
+        for name, result, meaning in (
+            ("lag_seconds", "lag-seconds", "Largest lag among the namespace's binlog archives, in seconds."),
+            ("stale_archives", "stale", "Binlog archives that are missing, unreadable, or two minutes overdue."),
+            ("gaps", "gaps", "Gaps in binlog archives with no backup after them."),
+            ("archives_without_backup", "without-backup", "Binlog archives that continue no good backup."),
+        )
+    ),
+    Metric(
+        "tiphys_binlog_schedule_timestamp_seconds",
+        "When schedule-binlogs last succeeded, in seconds since 1970.",
+        NOW,
+        "status == 'Succeeded'",
+        (BINLOG_SCHEDULE,),
+        per_cluster=False,
+    ),
 )
 """All of them; a name stands more than once where templates tell it by different rules or labels."""
 
@@ -188,6 +209,11 @@ METRICS = (
 def of(runbook: str) -> list[Counter | Gauge]:
     """Return the metrics of a template that has a parameter `cluster`."""
     return [_written(each, runbook) for each in METRICS if not each.runbooks or runbook in each.runbooks]
+
+
+def of_schedule(name: str) -> list[Counter | Gauge]:
+    """Return the metrics of a CronWorkflow, which names no cluster."""
+    return [_written(each, name) for each in METRICS if name in each.runbooks]
 
 
 def _written(metric: Metric, runbook: str) -> Counter | Gauge:

@@ -7,6 +7,7 @@ from hera.workflows.models import TTLStrategy
 
 from steps.mysql.innodbcluster import BINLOGS_LABEL
 from steps.schedule_binlogs.step import schedule_binlogs
+from workflows import metrics
 from workflows.pack import LINE, TITLE, container
 from workflows.security import CONFINED
 from workflows.sizes import READING
@@ -26,6 +27,7 @@ def build() -> CronWorkflow:
         ttl_strategy=TTLStrategy(seconds_after_completion=86400),
         entrypoint="schedule-binlogs",
         service_account_name="tiphys-schedules",
+        metrics=metrics.of_schedule("schedule-binlogs"),
         labels={"app.kubernetes.io/part-of": "tiphys"},
         annotations={
             TITLE: "Schedule binlog archives",

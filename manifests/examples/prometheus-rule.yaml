@@ -49,3 +49,35 @@ spec:
           for: "0m"
           labels:
             severity: critical
+        - alert: TiphysBinlogArchiveStale
+          annotations:
+            description: '`check-cluster` names the cause; also read the log of `archive-binlogs`.'
+            summary: '{{ $value }} binlog archives in {{ $labels.cluster_namespace }} are not current.'
+          expr: max by (cluster_namespace) (argo_workflows_tiphys_binlog_stale_archives) > 0
+          for: "10m"
+          labels:
+            severity: critical
+        - alert: TiphysBinlogGap
+          annotations:
+            description: '`check-cluster` names the gap. The schedule starts a backup: see that it succeeds.'
+            summary: Binlog archives in {{ $labels.cluster_namespace }} have {{ $value }} gaps with no later backup.
+          expr: max by (cluster_namespace) (argo_workflows_tiphys_binlog_gaps) > 0
+          for: "0m"
+          labels:
+            severity: critical
+        - alert: TiphysBinlogArchiveWithoutBackup
+          annotations:
+            description: Look at the last runs of `backup`.
+            summary: '{{ $value }} binlog archives in {{ $labels.cluster_namespace }} continue no backup.'
+          expr: max by (cluster_namespace) (argo_workflows_tiphys_binlog_archives_without_backup) > 0
+          for: "1h"
+          labels:
+            severity: warning
+        - alert: TiphysBinlogScheduleFailing
+          annotations:
+            description: Read the log of its last run, and check that it is not suspended.
+            summary: schedule-binlogs in {{ $labels.cluster_namespace }} last succeeded {{ $value | humanizeDuration }} ago.
+          expr: time() - max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_binlog_schedule_timestamp_seconds[30d])) > 900
+          for: "0m"
+          labels:
+            severity: warning

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from steps.health.backup_status import backup_status
+from steps.health.binlogs import read_archiving
 from steps.health.finding import Finding, health
 from steps.health.judge import Inspection, judge_all
 from steps.health.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
@@ -67,6 +68,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         config=config,
         config_error=config_error,
         protection=backup_status(snapshot.cluster, backups),
+        archiving=read_archiving(snapshot.cluster, backups),
     )
 
 

@@ -66,6 +66,10 @@ def _gauges(one: CheckedCluster) -> Iterator[Gauge]:
         if volume.claim_used is not None:
             meaning = "share of the volume claim that the server's files take"
             yield Gauge("tiphys_member_claim_ratio", meaning, round(volume.claim_used, 4), labels)
+    if archive := one.inspection.archiving.status:
+        meaning = "time since the latest moment in the binlog archive"
+        yield Gauge("tiphys_cluster_binlog_lag_seconds", meaning, archive.lag.total_seconds(), cluster_label)
+        yield Gauge("tiphys_cluster_binlog_gaps", "gaps with no later backup", len(archive.open_gaps), cluster_label)
     if (newest := one.inspection.protection.newest) is not None:
         yield Gauge(
             "tiphys_cluster_backup_age_seconds", "age of the newest backup", newest.total_seconds(), cluster_label

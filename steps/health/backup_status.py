@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from steps.errors import StepError
 from steps.health.finding import CRITICAL, OK, WARNING, Finding
-from steps.mysql.innodbcluster import BACKUPS_LABEL, ENVIRONMENT_LABEL
+from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, ENVIRONMENT_LABEL
 
 if TYPE_CHECKING:
     from steps.dumps.catalog import Catalog
@@ -53,7 +53,8 @@ class BackupStatus:
 
 def read_backups(clusters: Sequence[Object]) -> Catalog | str:
     """Return the bucket's catalog, or why it cannot be read; it is not read where no cluster has opted in."""
-    if not any((one["metadata"].get("labels") or {}).get(BACKUPS_LABEL) == "on" for one in clusters):
+    labels = [one["metadata"].get("labels") or {} for one in clusters]
+    if not any("on" in (one.get(BACKUPS_LABEL), one.get(BINLOGS_LABEL)) for one in labels):
         return "no cluster has opted in"
     return catalog_or_error()
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from steps.health import config_drift, data, members, placement, routers, servers, storage
 from steps.health.backup_status import BackupStatus, judge_backups
+from steps.health.binlogs import Archiving, judge_archiving, judge_recovery
 from steps.health.facts import Facts
 from steps.health.finding import Finding, unknown
 from steps.health.placement import Placement
@@ -27,6 +28,7 @@ class Inspection:
         config: the same from its ConfigMap; None where that could not be read.
         config_error: why not.
         protection: its backups.
+        archiving: its binlog archive.
     """
 
     facts: Facts
@@ -37,6 +39,7 @@ class Inspection:
     config: str | None
     config_error: str
     protection: BackupStatus
+    archiving: Archiving = field(default_factory=Archiving)
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -82,6 +85,8 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     ),
     "notes": lambda inspection: placement.judge_notes(inspection.placement, bool(inspection.facts.writers_by_mode)),
     "protection": lambda inspection: judge_backups(inspection.protection),
+    "binlogs": lambda inspection: judge_archiving(inspection.archiving, inspection.protection),
+    "recovery": lambda inspection: judge_recovery(inspection.servers),
 }
 """Checks that need the whole inspection, by subject."""
 

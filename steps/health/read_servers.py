@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.binlogs.recovery_state import read_recovery
+from steps.binlogs.replay import has_channel
 from steps.errors import StepError
 from steps.health.servers import Server
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
@@ -19,6 +21,7 @@ APPLYING_SQL = (
     " WHERE channel_name = 'group_replication_applier' AND applying_transaction <> ''"
 )
 STORED_SQL = "SELECT COALESCE(SUM(file_size), 0) FROM information_schema.innodb_tablespaces"
+RECOVERING_SQL = "SELECT IS_USED_LOCK('tiphys.recovery') IS NOT NULL"
 NOT_AFTER = "%b %d %H:%M:%S %Y %Z"
 CLOCK_TRIES = 3
 
@@ -55,6 +58,7 @@ def read_server(connection: Any, pod: str) -> Server:
     clock, error = min((_clock(connection) for _ in range(CLOCK_TRIES)), key=lambda pair: pair[1])
     status = dict(query(connection, "SHOW STATUS WHERE variable_name IN ('Ssl_server_not_after', 'Threads_connected')"))
     settings = {str(name): str(value) for name, value in query(connection, SETTINGS_SQL)}
+    recovery = read_recovery(connection)
     return Server(
         pod=pod,
         at=datetime.now(UTC),
@@ -67,6 +71,9 @@ def read_server(connection: Any, pod: str) -> Server:
         clock_error=error,
         apply_seconds=max(0.0, float(query(connection, APPLYING_SQL)[0][0])),
         stored_bytes=_stored(connection, settings),
+        recovering=bool(query(connection, RECOVERING_SQL)[0][0]),
+        unfinished_recovery=recovery.backup if recovery and not recovery.done else "",
+        recovery_channel=has_channel(connection),
     )
 
 

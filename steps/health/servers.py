@@ -37,6 +37,9 @@ class Server:
         clock_error: by how much that may be wrong: half of the time the answer took.
         apply_seconds: age of the oldest transaction that it applies now; 0 where it applies none.
         stored_bytes: of its tables, logs and binary logs, as it counts them; None where it does not tell.
+        recovering: whether a point-in-time recovery works on it now.
+        unfinished_recovery: the backup of one that has not ended; empty if there is none.
+        recovery_channel: whether it has the replication channel of one.
     """
 
     pod: str
@@ -50,6 +53,9 @@ class Server:
     clock_error: float = 0.0
     apply_seconds: float = 0.0
     stored_bytes: int | None = None
+    recovering: bool = False
+    unfinished_recovery: str = ""
+    recovery_channel: bool = False
 
     @property
     def connections_used(self) -> float:

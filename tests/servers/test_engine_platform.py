@@ -315,6 +315,27 @@ async def test_a_missed_schedule_is_made_up_for_once(kube: Kube, engine: EngineP
     await kube.delete("cronworkflows", "nightly", "tiphys")
 
 
+async def test_a_schedule_for_clusters_that_are_not_there_is_skipped(kube: Kube) -> None:
+    cron: Json = {
+        "apiVersion": "argoproj.io/v1alpha1",
+        "kind": "CronWorkflow",
+        "metadata": {"name": "idle", "namespace": "tiphys", "annotations": {"tiphys.dev/cluster-selector": "a=b"}},
+        "spec": {
+            "schedules": ["* * * * *"],
+            "startingDeadlineSeconds": 600,
+            "workflowSpec": in_turn(shell("a", "true")),
+        },
+        "status": {"lastScheduledTime": "2026-01-01T00:00:00Z"},
+    }
+    await kube.create("cronworkflows", cron)
+    async with asyncio.timeout(60):
+        while "active" not in cron["status"]:
+            await asyncio.sleep(0.05)
+            cron = await kube.get("cronworkflows", "idle", "tiphys")
+    assert cron["status"]["lastScheduledTime"] == "2026-01-01T00:00:00Z" and not cron["status"]["conditions"]
+    await kube.delete("cronworkflows", "idle", "tiphys")
+
+
 async def test_a_workflow_is_deleted_when_its_time_to_live_is_over(kube: Kube) -> None:
     await submit(kube, "short", in_turn(shell("a", "true"), ttlStrategy={"secondsAfterSuccess": 1}))
     for _ in range(400):

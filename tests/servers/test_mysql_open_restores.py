@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from mysql_group import ROOT, Server
 
+from steps.binlogs.recovery_state import RecoveryState
+from steps.binlogs.replay import CHANNEL
 from steps.dumps import restore_state
 from steps.dumps.restore_state import LOCK
+from steps.health.binlogs import judge_recovery
 from steps.health.facts import OpenRestore
 from steps.health.read_facts import open_restores
+from steps.health.read_servers import read_server
 from steps.mysql.connection import SERVER_PORT, query, session
+from steps.restore import recovery
 
 
 def test_an_unfinished_restore_is_found_and_whether_it_is_worked_on(server: Server) -> None:
@@ -30,3 +35,24 @@ def test_an_unfinished_restore_is_found_and_whether_it_is_worked_on(server: Serv
             assert open_restores(connection)[0].running
         query(connection, "UPDATE tiphys.restores SET phase = 'done'")
         assert open_restores(connection) == []
+
+
+def test_an_unfinished_recovery_and_its_channel_are_found(server: Server) -> None:
+    def found() -> dict[str, str]:
+        return {one.check: one.severity for one in judge_recovery([read_server(connection, "demo-0")])}
+
+    with session(server.address, SERVER_PORT, ROOT, what="server") as connection:
+        state = RecoveryState(backup="b", workflow="restore-1", settings={})
+        state.save(connection)
+        query(connection, f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = %s FOR CHANNEL '{CHANNEL}'", [server.address])
+        query(connection, "SELECT GET_LOCK(%s, 1)", [recovery.LOCK])
+        assert found() == {"recovery": "ok"}
+        query(connection, "SELECT RELEASE_ALL_LOCKS()")
+        assert found() == {"recovery": "warning", "recovery channel": "warning"}
+        state.done = True
+        state.save(connection)
+        (leftover,) = judge_recovery([read_server(connection, "demo-0")])
+        for statement in leftover.run.removeprefix("there: ").split(";"):
+            query(connection, statement)
+        assert found() == {}
+        query(connection, "DROP TABLE tiphys.recovery")

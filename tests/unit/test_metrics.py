@@ -24,9 +24,9 @@ PARAMETER = re.compile(r"workflow\.parameters\.([\w-]+)")
 
 @cache
 def specs() -> dict[str, dict[str, Any]]:
-    """Return the spec of every WorkflowTemplate by its name."""
-    made = (manifest for _, _, manifest in built() if manifest["kind"] == "WorkflowTemplate")
-    return {manifest["metadata"]["name"]: manifest["spec"] for manifest in made}
+    """Return the spec of every WorkflowTemplate and CronWorkflow by its name."""
+    made = (manifest for _, _, manifest in built() if manifest["kind"] in ("WorkflowTemplate", "CronWorkflow"))
+    return {manifest["metadata"]["name"]: manifest["spec"].get("workflowSpec", manifest["spec"]) for manifest in made}
 
 
 def told(name: str) -> list[dict[str, Any]]:
@@ -83,7 +83,7 @@ def test_a_name_means_one_thing_in_all_templates() -> None:
         meanings[each["name"]].add((each["help"], "gauge" in each, keys))
         assert re.fullmatch(r"tiphys_[a-z_]+", each["name"]) and each["help"].endswith(".")
         assert each["name"].endswith("_total") == ("counter" in each)
-        assert keys[:2] == ("cluster_namespace", "cluster")
+        assert keys[:2] == (("cluster_namespace",) if "_binlog_" in each["name"] else ("cluster_namespace", "cluster"))
     assert {name: found for name, found in meanings.items() if len(found) > 1} == {}
 
 

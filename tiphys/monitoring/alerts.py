@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from tiphys.monitoring.queries import latest, most, series
+from tiphys.monitoring.queries import by_namespace, latest, most, schedule_age, series
 
 PAGE = "../examples/prometheus-rule.yaml"
 """Where the rules are, seen from the folder of the rendered manifests."""
@@ -87,6 +87,42 @@ ALERTS = (
         "The last check-cluster has critical findings.",
         "check-cluster has {{ $value }} critical findings on {{ $labels.cluster }}.",
         "Read its report: each finding says what it means and what to run.",
+    ),
+    Alert(
+        "TiphysBinlogArchiveStale",
+        f"{by_namespace(series('tiphys_binlog_stale_archives'))} > 0",
+        "critical",
+        "10m",
+        "A binlog archive has been behind, missing or unreadable for ten minutes.",
+        "{{ $value }} binlog archives in {{ $labels.cluster_namespace }} are not current.",
+        "`check-cluster` names the cause; also read the log of `archive-binlogs`.",
+    ),
+    Alert(
+        "TiphysBinlogGap",
+        f"{by_namespace(series('tiphys_binlog_gaps'))} > 0",
+        "critical",
+        "0m",
+        "A binlog archive has a gap with no backup after it.",
+        "Binlog archives in {{ $labels.cluster_namespace }} have {{ $value }} gaps with no later backup.",
+        "`check-cluster` names the gap. The schedule starts a backup: see that it succeeds.",
+    ),
+    Alert(
+        "TiphysBinlogArchiveWithoutBackup",
+        f"{by_namespace(series('tiphys_binlog_archives_without_backup'))} > 0",
+        "warning",
+        "1h",
+        "A binlog archive has had no backup to start from for an hour.",
+        "{{ $value }} binlog archives in {{ $labels.cluster_namespace }} continue no backup.",
+        "Look at the last runs of `backup`.",
+    ),
+    Alert(
+        "TiphysBinlogScheduleFailing",
+        f"{schedule_age()} > 900",
+        "warning",
+        "0m",
+        "`schedule-binlogs` has not succeeded for 15 minutes, so the other binlog metrics may be old.",
+        "schedule-binlogs in {{ $labels.cluster_namespace }} last succeeded {{ $value | humanizeDuration }} ago.",
+        "Read the log of its last run, and check that it is not suspended.",
     ),
 )
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from tiphys.monitoring.queries import added, latest, most, series
+from tiphys.monitoring.queries import added, by_namespace, latest, most, schedule_age, series
 
 PAGE = "../grafana/tiphys.json"
 """Where the dashboard is, seen from the folder of the rendered manifests."""
@@ -44,6 +44,10 @@ class Panel:
     about: str = ""
     limit: float | None = None
     steps: bool = True
+
+
+def _of_namespace(name: str) -> str:
+    return by_namespace(series(name, cluster_namespace=_HERE["cluster_namespace"]))
 
 
 def _since(name: str) -> str:
@@ -104,7 +108,7 @@ PANELS = (
         steps=False,
     ),
     Panel(
-        "Verified: time to restore (RTO), age of the data (RPO)",
+        "Verified: time to restore (RTO), writes at risk (RPO)",
         "timeseries",
         [
             (most(_of("tiphys_backup_rto_seconds")), "{{cluster}} RTO"),
@@ -120,6 +124,27 @@ PANELS = (
         6,
     ),
     Panel("Size of a full backup", "timeseries", [(most(_of("tiphys_backup_bytes")), "{{cluster}}")], "bytes", 6),
+    Panel(
+        "Lag of binlog archives",
+        "timeseries",
+        [
+            (_of_namespace("tiphys_binlog_lag_seconds"), "{{cluster_namespace}} largest lag"),
+            (schedule_age(cluster_namespace=_HERE["cluster_namespace"]), "{{cluster_namespace}} since last check"),
+        ],
+        "s",
+        about="Of all clusters in the namespace, read each minute.",
+    ),
+    Panel(
+        "Problems of binlog archives",
+        "timeseries",
+        [
+            (_of_namespace("tiphys_binlog_stale_archives"), "{{cluster_namespace}} stale"),
+            (_of_namespace("tiphys_binlog_gaps"), "{{cluster_namespace}} gaps with no later backup"),
+            (_of_namespace("tiphys_binlog_archives_without_backup"), "{{cluster_namespace}} without a backup"),
+        ],
+        about="Of all clusters in the namespace; check-cluster has the details.",
+        limit=1,
+    ),
     Panel(
         "Runs in this time range",
         "bargauge",

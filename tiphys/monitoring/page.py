@@ -22,7 +22,7 @@ With Argo Workflows from its Helm chart, set `controller.metricsConfig.enabled` 
 chart then makes a Service with port 8080, and the metrics are plain HTTP.
 
 Prometheus has to be told to scrape it. Every metric has the labels `cluster_namespace` and `cluster`, and never the
-name of a run.
+name of a run. Only `tiphys_binlog_*` lack `cluster`: they sum up a namespace, each minute.
 """
 
 _TAIL = """\
@@ -44,7 +44,8 @@ a drill that is INVALID or ABORTED has none of its fault, a backup of only some 
 
 `manifests/grafana/tiphys.json`: import it in Grafana 12 (Dashboards, New, Import) and choose the Prometheus. It shows
 the last verdicts, the time without writes by fault, lost writes, age, size and duration of backups, when one was last
-restored, runs and failures, game days, and what `check-cluster` found. A test holds it and the table above together:
+restored, binlog archives, runs and failures, game days, and what `check-cluster` found.
+A test holds it and the table above together:
 no panel asks for a metric or a label that no template tells, and none is told that no panel shows. No Grafana was to be
 had for a look at it: Grafana's own Foundation SDK reads it, and writes all of it back but the `definition` of the two
 choices, which its model lacks.

@@ -38,6 +38,17 @@ def most(expression: str, *labels: str) -> str:
     return f"max by ({', '.join((*CLUSTER, *labels))}) ({expression})"
 
 
+def by_namespace(expression: str) -> str:
+    """Return the largest by namespace, for metrics that name no cluster."""
+    return f"max by (cluster_namespace) ({expression})"
+
+
+def schedule_age(**matchers: str) -> str:
+    """Return the seconds since schedule-binlogs last succeeded."""
+    selector = series("tiphys_binlog_schedule_timestamp_seconds", **matchers)
+    return f"time() - {by_namespace(f'last_over_time({selector}[{KEPT}])')}"
+
+
 def latest(selector: str, *labels: str) -> str:
     """Return the latest of moments (they only grow), also where the controller was started again since."""
     return most(f"last_over_time({selector}[{KEPT}])", *labels)

@@ -8,7 +8,7 @@ metadata:
       Checks a cluster, and changes nothing: quorum, primary and lag; transactions that only one member has; the operator's
       status and the Routers; tables without a primary key and unfinished restores; settings, connections, certificates,
       clocks, disks, nodes and versions; changes that an earlier run left behind; and, if the cluster has scheduled backups,
-      the age of the newest backup and of its verification.
+      the age of the newest backup and of its verification; and the lag and gaps of its binlog archive.
 
       Each finding says what it means and what to do. The run fails if something is critical; `fail-on` changes that.
     workflows.argoproj.io/description: Checks a cluster and says what is wrong.

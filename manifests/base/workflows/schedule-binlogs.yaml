@@ -20,6 +20,53 @@ spec:
   workflowSpec:
     activeDeadlineSeconds: 300
     entrypoint: schedule-binlogs
+    metrics:
+      prometheus:
+        - name: tiphys_binlog_lag_seconds
+          gauge:
+            realtime: false
+            value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''lag-seconds''] ?? '''')}}'
+          help: Largest lag among the namespace's binlog archives, in seconds.
+          labels:
+            - key: cluster_namespace
+              value: '{{workflow.namespace}}'
+          when: '{{=status != '''' && (workflow.outputs?.parameters?.[''lag-seconds''] ?? '''') != ''''}}'
+        - name: tiphys_binlog_stale_archives
+          gauge:
+            realtime: false
+            value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''stale''] ?? '''')}}'
+          help: Binlog archives that are missing, unreadable, or two minutes overdue.
+          labels:
+            - key: cluster_namespace
+              value: '{{workflow.namespace}}'
+          when: '{{=status != '''' && (workflow.outputs?.parameters?.[''stale''] ?? '''') != ''''}}'
+        - name: tiphys_binlog_gaps
+          gauge:
+            realtime: false
+            value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''gaps''] ?? '''')}}'
+          help: Gaps in binlog archives with no backup after them.
+          labels:
+            - key: cluster_namespace
+              value: '{{workflow.namespace}}'
+          when: '{{=status != '''' && (workflow.outputs?.parameters?.[''gaps''] ?? '''') != ''''}}'
+        - name: tiphys_binlog_archives_without_backup
+          gauge:
+            realtime: false
+            value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''without-backup''] ?? '''')}}'
+          help: Binlog archives that continue no good backup.
+          labels:
+            - key: cluster_namespace
+              value: '{{workflow.namespace}}'
+          when: '{{=status != '''' && (workflow.outputs?.parameters?.[''without-backup''] ?? '''') != ''''}}'
+        - name: tiphys_binlog_schedule_timestamp_seconds
+          gauge:
+            realtime: false
+            value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+          help: When schedule-binlogs last succeeded, in seconds since 1970.
+          labels:
+            - key: cluster_namespace
+              value: '{{workflow.namespace}}'
+          when: '{{=status != '''' && status == ''Succeeded''}}'
     podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
     securityContext:
       runAsGroup: 65532

@@ -127,7 +127,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''rpo-seconds''] ?? '''')}}'
-        help: Age of what the backup held when its last verification began, in seconds.
+        help: Seconds of writes that a recovery would have lost at the last verification, with the binlog archive if any.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'

@@ -1,0 +1,52 @@
+"""What check-cluster says about a binlog archive."""
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from steps.binlogs.documents import Gap
+from steps.health.backup_status import BackupStatus
+from steps.health.binlog_status import BinlogStatus
+from steps.health.binlogs import Archiving, judge_archiving
+from steps.health.finding import CRITICAL, OK, WARNING
+from steps.mysql.gtid import GtidSet
+
+SECOND, NOW = timedelta(seconds=1), datetime.now(UTC)
+PROTECTED = BackupStatus(backups=True, production=True, age=timedelta(days=9))
+CURRENT = BinlogStatus(history="h", lag=4 * SECOND, silence=SECOND, max_lag=10 * SECOND, backup="b")
+
+
+def problems(archiving, **protection):
+    findings = judge_archiving(archiving, replace(PROTECTED, **protection))
+    return {one.check: one.severity for one in findings if one.severity != OK}
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({}, {}),
+        ({"lag": 200 * SECOND}, {"binlogs": WARNING}),
+        ({"lag": 200 * SECOND, "max_lag": 600 * SECOND}, {}),
+        ({"lag": 4000 * SECOND}, {"binlogs": CRITICAL}),
+        ({"problem": "corrupt"}, {"binlogs": WARNING}),
+        ({"backup": ""}, {"binlog backup": WARNING}),
+        ({"open_gaps": (Gap(GtidSet(), NOW, NOW),)}, {"binlog gap": CRITICAL}),
+    ],
+)
+def test_each_problem_has_its_finding(changes, expected):
+    assert problems(Archiving(True, replace(CURRENT, **changes))) == expected
+
+
+def test_backups_without_binlogs_stay_healthy():
+    (hint,) = judge_archiving(Archiving(), PROTECTED)
+    assert hint.severity == OK and "binlogs=on" in hint.seen
+
+
+def test_binlogs_without_backups_grow_forever():
+    assert problems(Archiving(True, CURRENT), backups=False) == {"binlog retention": WARNING}
+
+
+def test_only_a_new_cluster_may_lack_its_archive():
+    assert problems(Archiving(True), age=SECOND) == {}
+    assert problems(Archiving(True)) == problems(Archiving(True, error="denied"), age=SECOND) == {"binlogs": WARNING}
