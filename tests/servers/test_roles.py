@@ -25,6 +25,9 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
     )
 )
 WHO = {
+    "archive_binlogs/step.py": ["tiphys-binlogs"],
+    "schedule_binlogs/step.py": [SCHEDULES],
+    "schedule_binlogs/runs.py": [SCHEDULES],
     "backup/step.py": [BACKUPS, UPGRADES],
     "restore/find_backup.py": [RUNBOOKS],
     "restore/foreign_dumps.py": [RUNBOOKS],
@@ -32,9 +35,11 @@ WHO = {
     "backup/operator_job.py": [BACKUPS],
     "prune_backups/step.py": [BACKUPS],
     "restore/step.py": [RUNBOOKS, VERIFICATIONS],
+    "restore/cloning.py": [RUNBOOKS],
     "schedules/start_for_clusters.py": [SCHEDULES],
     "verify_backup/checks.py": [VERIFICATIONS],
     "verify_backup/prepare.py": [VERIFICATIONS],
+    "verify_backup/replay.py": [VERIFICATIONS],
     "verify_backup/report.py": [VERIFICATIONS],
     "verify_backup/scratch_cluster.py": [VERIFICATIONS, REAP],
     "check_cluster/examine.py": [RUNBOOKS],
@@ -68,7 +73,7 @@ WHO = {
     "game_day/steady_state.py": [GAME_DAYS],
     "game_day/stop.py": [GAME_DAYS],
     "check_cluster/step.py": [RUNBOOKS],
-    "mysql/connection.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES],
+    "mysql/connection.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-binlogs"],
     "mysql/old_server.py": [RUNBOOKS],
     "mysql/old_volumes.py": [RUNBOOKS],
     "deploy_cluster/refusal.py": [RUNBOOKS],
@@ -108,7 +113,12 @@ VARIABLES = {
 
 NAMES = {
     "configmaps": {"SETTINGS": "tiphys-settings", "JOURNAL_CONFIGMAP": "tiphys-drills"},
-    "workflowtemplates": {"template": "backup", "name": "failover-drill"},
+    "workflowtemplates": {
+        "template": "backup",
+        "name": "failover-drill",
+        "ARCHIVE": "archive-binlogs",
+        "BACKUP": "backup",
+    },
 }
 """Names that a Role allows alone, by what stands in the code."""
 
