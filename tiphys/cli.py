@@ -125,7 +125,7 @@ class _Folder(click.Path):
 def cli(home: Path | None) -> None:
     """Run and test MySQL clusters, on this machine or on Kubernetes.
 
-    To try it here, run `tiphys up`. It needs no Docker and no root.
+    To try it here, run `tiphys demo`. It needs no Docker and no root.
     """
     if home is not None:
         folder = home.expanduser().absolute()

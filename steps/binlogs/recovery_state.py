@@ -9,6 +9,8 @@ from typing import Any
 from steps.dumps.restore_state import SCHEMA
 from steps.mysql.connection import query
 
+LOCK = "tiphys.recovery"
+"""The named lock that a running recovery holds."""
 _TABLE = f"{SCHEMA}.recovery"
 
 

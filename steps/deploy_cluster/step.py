@@ -9,7 +9,6 @@ import click
 
 from steps.declare import option, parameter, step, target_options
 from steps.deploy_cluster.refusal import rejection_error
-from steps.deploy_cluster.request import DeployRequest
 from steps.deploy_cluster.write_check import prove_write
 from steps.errors import Refused, Temporary
 from steps.kube import client
@@ -123,7 +122,7 @@ def deploy_cluster(
     """
     started = time.monotonic()
     kube = client.connect(namespace)
-    request = DeployRequest(
+    request = ClusterRequest(
         servers=servers,
         routers=routers,
         version=version or "",

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.binlogs.recovery_state import read_recovery
+from steps.binlogs.recovery_state import LOCK, read_recovery
 from steps.binlogs.replay import has_channel
 from steps.errors import StepError
 from steps.health.servers import Server
@@ -21,7 +21,7 @@ APPLYING_SQL = (
     " WHERE channel_name = 'group_replication_applier' AND applying_transaction <> ''"
 )
 STORED_SQL = "SELECT COALESCE(SUM(file_size), 0) FROM information_schema.innodb_tablespaces"
-RECOVERING_SQL = "SELECT IS_USED_LOCK('tiphys.recovery') IS NOT NULL"
+RECOVERING_SQL = f"SELECT IS_USED_LOCK('{LOCK}') IS NOT NULL"
 NOT_AFTER = "%b %d %H:%M:%S %Y %Z"
 CLOCK_TRIES = 3
 

@@ -46,6 +46,7 @@ class ClusterRequest:
         environment: test, production or keep.
         drills: allowed, forbidden or keep.
         backups: on, off or keep.
+        binlogs: on, off or keep.
     """
 
     servers: int
@@ -56,11 +57,17 @@ class ClusterRequest:
     environment: str = KEEP
     drills: str = KEEP
     backups: str = KEEP
+    binlogs: str = KEEP
 
     @property
     def labels(self) -> dict[str, str]:
         """The requested labels, without those to keep."""
-        pairs = {ENVIRONMENT_LABEL: self.environment, DRILLS_LABEL: self.drills, BACKUPS_LABEL: self.backups}
+        pairs = {
+            ENVIRONMENT_LABEL: self.environment,
+            DRILLS_LABEL: self.drills,
+            BACKUPS_LABEL: self.backups,
+            BINLOGS_LABEL: self.binlogs,
+        }
         return {key: value for key, value in pairs.items() if value != KEEP}
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from steps.binlogs.documents import iso
 from steps.binlogs.plan import RecoveryPlan
-from steps.binlogs.recovery_state import RecoveryState, read_recovery
+from steps.binlogs.recovery_state import LOCK, RecoveryState, read_recovery
 from steps.binlogs.replay import check_limits, executed, remove_channel, replay
 from steps.binlogs.spans import gtids_of
 from steps.dumps.encryption import Keyring
@@ -27,7 +27,6 @@ from steps.restore.gtids import take_over
 from steps.restore.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
 from steps.restore.rows import Target
 
-LOCK = "tiphys.recovery"
 SETTINGS: Mapping[str, str | int] = {"event_scheduler": "OFF", "replica_parallel_workers": 16}
 """While it lasts. What events did is in the archive, so they must not run too. Workers mostly wait for the disk and
 the group, and many of them commit together."""

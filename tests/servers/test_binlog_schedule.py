@@ -14,13 +14,12 @@ from roles_help import may
 from steps.archive_binlogs.history import history_of
 from steps.binlogs.archive import Archive
 from steps.binlogs.documents import Piece
-from steps.deploy_cluster.request import DeployRequest
 from steps.dumps.catalog import FAIL, Verification, finished_backups
 from steps.errors import Temporary
 from steps.health.binlog_status import binlog_status
 from steps.kube import client
 from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import new_cluster
+from steps.mysql.innodbcluster import ClusterRequest, new_cluster
 from steps.s3.bucket import Bucket
 from steps.schedule_binlogs.step import reconcile
 from steps.schedules.start_for_clusters import ScheduleProblem
@@ -46,7 +45,7 @@ class Schedule:
 
     def __init__(self, kube, bucket):
         self.kube, self.bucket, self.now, self.name = kube, bucket, datetime.now(UTC), f"c{uuid.uuid4().hex[:8]}"
-        self.cluster = kube.create("innodbclusters", new_cluster(self.name, DeployRequest(1, 0, binlogs="on")))
+        self.cluster = kube.create("innodbclusters", new_cluster(self.name, ClusterRequest(1, 0, binlogs="on")))
 
     def tick(self, minutes=1):
         """Run it after so many minutes; return the runs that it started."""
@@ -86,7 +85,7 @@ def schedule(api, bucket, monkeypatch):
             kube.delete(resource, item["metadata"]["name"])
     for module in (archive_binlogs, backup):
         kube.create("workflowtemplates", module.build().to_dict())
-    kube.create("innodbclusters", new_cluster("other", DeployRequest(1, 0, backups="on")))
+    kube.create("innodbclusters", new_cluster("other", ClusterRequest(1, 0, backups="on")))
     yield Schedule(kube, bucket)
     kube.close()
 
