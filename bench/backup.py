@@ -3,6 +3,7 @@
 All three read the same rows of the same server in turns, and two of them write to the same S3 server, all on this
 machine. The floor is two `mysql --quick` that each read a half of every table and write it to nowhere. Nobody's start
 is counted: the clients of MySQL start in no time, and our process imports what it needs before its clock runs.
+MySQL Shell takes part if it is on the PATH; it writes to a folder, and its start is counted.
 
 With ``--linear 1000000,10000000`` it measures our backup alone, at several numbers of rows. With ``--tables 3000`` it
 reads so many tables of three rows each, and takes turns with mysqldump alone.
@@ -29,9 +30,10 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
 
+from backup_parts.other_tools import SCHEMA, SHELL, TOOLS
 from backup_server import alone, lone_server
 from mysql_group import ROOT
-from restore import BUCKET, s3_server
+from restore import BUCKET, s3_environment, s3_server
 
 from steps.backup.step import back_up
 from steps.dumps.server_schema import Selection
@@ -43,7 +45,6 @@ from steps.s3.bucket import Bucket
 from tiphys.local.mysql import packages as mysql_packages
 
 ADDRESS = f"127.82.{os.getpid() % 250 + 1}.9"
-SCHEMA = "employees"
 CUT = [table for table in TABLES if table != "departments"]
 """Tables whose key begins with emp_no."""
 FILLED = 1_000_000
@@ -89,8 +90,7 @@ class Ours:
     """Our backup in a process of its own, which waits for the start."""
 
     def __init__(self, endpoint: str, parallel: int, memory: int) -> None:
-        keys = {"S3_ENDPOINT": endpoint, "S3_BUCKET": BUCKET, "S3_REGION": "us-east-1"}
-        keys |= {"AWS_ACCESS_KEY_ID": "bench", "AWS_SECRET_ACCESS_KEY": "only-for-the-bench"}
+        keys = s3_environment(endpoint)
         words = [sys.executable, __file__, "--child", "--address", ADDRESS]
         words += ["--parallel", str(parallel), "--memory", str(memory)]
         self.log = tempfile.TemporaryFile()  # noqa: SIM115
@@ -233,7 +233,7 @@ def compare(bucket: Bucket, rows: int, rounds: int, parallel: int, memory: int) 
     with session(ADDRESS, 3306, ROOT) as connection:
         # Employees have about equally many rows each, so half of them is half of every table.
         middle = query(connection, f"SELECT (MIN(emp_no) + MAX(emp_no)) DIV 2 FROM {SCHEMA}.employees")[0][0]
-    times: dict[str, list[float]] = {"floor": [], "mysqldump": [], "ours": []}
+    times: dict[str, list[float]] = {"floor": [], "mysqldump": [], "ours": []} | ({"mysqlsh": []} if SHELL else {})
     works: dict[str, list[float]] = {name: [] for name in times}
     peaks = []
     # The pages of the tables are in the server's memory for nobody or for all.
@@ -247,6 +247,9 @@ def compare(bucket: Bucket, rows: int, rounds: int, parallel: int, memory: int) 
                 floor(middle)
             elif name == "mysqldump":
                 mysqldump(bucket.client)
+            elif name == "mysqlsh":
+                with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder:
+                    TOOLS[name].dump(ADDRESS, ROOT, Path(folder))
             seconds = time.monotonic() - started
             if ours:
                 run = ours.run()
@@ -266,6 +269,7 @@ def compare(bucket: Bucket, rows: int, rounds: int, parallel: int, memory: int) 
             "best": round(best["mysqldump"] / best["ours"], 2),
             "median": round(middles["mysqldump"] / middles["ours"], 2),
         },
+        "faster_than_mysqlsh": round(middles["mysqlsh"] / middles["ours"], 2) if SHELL else None,
         "times_the_floor": {
             "best": round(best["ours"] / best["floor"], 2),
             "median": round(middles["ours"] / middles["floor"], 2),

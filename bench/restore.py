@@ -2,7 +2,7 @@
 
 Both load the same employees-shaped rows into the same group, in turns, and each is timed until its last statement has
 ended and until every member has applied it. ``mysql`` reads its dump from a file; the restore reads its backup from an
-S3 server on this machine.
+S3 server on this machine. MySQL Shell takes part if it is on the PATH.
 
 Usage: ``python bench/restore.py [--rows 3700000] [--rounds 2] [--parallel 4]``. Prints one JSON line; it needs neither
 a platform nor a cluster: it makes a group and an S3 server of its own, and ends them.
@@ -19,6 +19,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +28,7 @@ import click
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
 
+from backup_parts.other_tools import SCHEMA, TOOLS
 from mysql_group import ROOT, Server, free_ports, mysql_group
 
 from steps.backup.step import back_up
@@ -41,12 +43,10 @@ from steps.mysql.topology import majority_topology, read_views
 from steps.restore.rows import Target
 from steps.restore.step import restore_from
 from steps.s3.bucket import Bucket
-from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.s3.programs import find_versitygw
 
 ADDRESSES = [f"127.83.{os.getpid() % 250 + 1}.{n}" for n in (1, 2, 3)]
-SCHEMA = "employees"
-BUCKET = "bench"
+BUCKET, KEY, SECRET = "bench", "bench", "only-for-the-bench"
 
 
 @contextmanager
@@ -58,15 +58,14 @@ def s3_server(folder: Path) -> Iterator[Bucket]:
     (folder / "s3" / BUCKET).mkdir(parents=True)
     (folder / "meta").mkdir()
     address = f"127.0.0.1:{free_ports(1)[0]}"
-    key, secret = "bench", "only-for-the-bench"
     words = ["--port", address, "--region", "us-east-1", "--quiet", "--keep-alive", "posix"]
     process = subprocess.Popen(
         [program.path, *words, "--sidecar", folder / "meta", folder / "s3"],
-        env={"ROOT_ACCESS_KEY": key, "ROOT_SECRET_KEY": secret, "PATH": os.environ["PATH"]},
+        env={"ROOT_ACCESS_KEY": KEY, "ROOT_SECRET_KEY": SECRET, "PATH": os.environ["PATH"]},
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
     )
-    keys = {"aws_access_key_id": key, "aws_secret_access_key": secret, "region_name": "us-east-1"}
+    keys = {"aws_access_key_id": KEY, "aws_secret_access_key": SECRET, "region_name": "us-east-1"}
     client = boto3.client("s3", endpoint_url=f"http://{address}", **keys)
     try:
         for _ in range(100):
@@ -82,24 +81,10 @@ def s3_server(folder: Path) -> Iterator[Bucket]:
         process.wait()
 
 
-def dump_with_mysqldump(file: Path) -> None:
-    """Write mysqldump's file of the sample schema, as people do."""
-    mysql = mysql_packages.find()
-    words = ["--no-defaults", "-h", ADDRESSES[0], "-u", ROOT.user, "--single-transaction", "--set-gtid-purged=OFF"]
-    environment = {**os.environ, **mysql.environment, "MYSQL_PWD": ROOT.password}
-    with file.open("wb") as out:
-        subprocess.run(
-            mysql.command("mysqldump", *words, "--databases", SCHEMA), env=environment, stdout=out, check=True
-        )
-
-
-def load_with_mysql(file: Path) -> None:
-    """Feed the dump to ``mysql``."""
-    mysql = mysql_packages.find()
-    words = ["--no-defaults", "-h", ADDRESSES[0], "-u", ROOT.user]
-    environment = {**os.environ, **mysql.environment, "MYSQL_PWD": ROOT.password}
-    with file.open("rb") as rows:
-        subprocess.run(mysql.command("mysql", *words), env=environment, stdin=rows, check=True)
+def s3_environment(endpoint: str) -> dict[str, str]:
+    """Return the variables that lead a step to the bucket of `s3_server`."""
+    keys = {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET}
+    return {"S3_ENDPOINT": endpoint, "S3_BUCKET": BUCKET, "S3_REGION": "us-east-1", **keys}
 
 
 def wait_for_all() -> None:
@@ -172,8 +157,10 @@ def main(rows: int, rounds: int, parallel: int) -> None:
                 query(connection, f"DROP TABLE {SCHEMA}.tiphys_sample_data")
             wait_for_all()
             before = sums()
-            file = folder / "dump.sql"
-            dump_with_mysqldump(file)
+            sides: dict[str, Callable[[], None]] = {}
+            for side, tool in TOOLS.items():
+                tool.dump(ADDRESSES[0], ROOT, folder / side)
+                sides[side] = partial(tool.load, ADDRESSES[0], ROOT, folder / side)
             made, _ = back_up(topology, ROOT, bucket, "tiphys", Selection((), (), ("root", "repl")), parallel=2)
 
             def ours() -> None:
@@ -182,19 +169,16 @@ def main(rows: int, rounds: int, parallel: int) -> None:
                     S3Source(bucket, backup_prefix(made.name)), target, name=made.name, only=[], parallel=parallel
                 )
 
-            mine, theirs = [], []
-            for _ in range(rounds):
-                theirs.append(timed(lambda: load_with_mysql(file), servers))
-                assert sums() == before, "mysql's load differs from what was dumped"
-                mine.append(timed(ours, servers))
-                assert sums() == before, "the restore differs from what was backed up"
-            sizes = {"dump_bytes": file.stat().st_size, "backup_bytes": made.size}
-    ratio = {
-        key: round(statistics.median(t[key] for t in theirs) / statistics.median(t[key] for t in mine), 2)
-        for key in mine[0]
-    }
+            sides["restore"] = ours
+            runs: dict[str, list[dict[str, float]]] = {side: [] for side in sides}
+            for side in list(sides) * rounds:
+                runs[side].append(timed(sides[side], servers))
+                assert sums() == before, f"{side} loaded other rows than were dumped"
+            sizes = {"dump_bytes": (folder / "mysql").stat().st_size, "backup_bytes": made.size}
+    medians = {side: statistics.median(run["applied_seconds"] for run in runs[side]) for side in runs}
+    ratio = {side: round(medians[side] / medians["restore"], 2) for side in TOOLS}
     told = {"bench": "restore", "rows": rows, "members": 3, "parallel": parallel, **sizes}
-    print(json.dumps({**told, "mysql": theirs, "restore": mine, "ratio": ratio}))
+    print(json.dumps({**told, **runs, "ratio": ratio}))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,92 @@
+"""Do backup and restore cost the same for each table, however many there are?
+
+For each number of three-row tables, a backup and a restore run in processes of their own. The ratio is the processor
+time per table, of step and server together, at the last number to that at the first.
+
+Usage: ``python bench/many_tables.py [--tables 3000,30000]``. Prints one JSON line. It starts its own servers.
+"""
+
+from __future__ import annotations
+
+import json
+import multiprocessing
+import os
+import resource
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path
+
+import click
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+
+from backup import ADDRESS, SCHEMA, make_tables
+from backup_server import alone, lone_server
+from mysql_group import ROOT, Server
+from restore import s3_environment, s3_server, used
+
+from steps.backup.step import back_up
+from steps.dumps.catalog import finished_backups
+from steps.dumps.layout import backup_prefix
+from steps.dumps.server_schema import Selection
+from steps.dumps.source import S3Source
+from steps.restore.load import restore_from
+from steps.restore.rows import Target
+from steps.s3.bucket import Bucket
+
+Work = Callable[[str, Bucket], int]
+
+
+def backup(address: str, bucket: Bucket) -> int:
+    return back_up(alone(address), ROOT, bucket, "tiphys", Selection((SCHEMA,)), parallel=4)[0].rows
+
+
+def restore(address: str, bucket: Bucket) -> int:
+    name = finished_backups(bucket)[0].name
+    return restore_from(S3Source(bucket, backup_prefix(name)), Target(address, ROOT), name=name, only=[SCHEMA]).rows
+
+
+def in_child(work: Work, address: str) -> dict[str, float]:
+    bucket = Bucket.from_environment(connections=20)
+    started, before = time.monotonic(), time.process_time()
+    return {
+        "rows": work(address, bucket),
+        "seconds": round(time.monotonic() - started, 1),
+        "step_cpu_seconds": round(time.process_time() - before, 1),
+        "peak_mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024,
+    }
+
+
+def measure(work: Work, server: Server, tables: int) -> dict[str, float]:
+    before = used([server])
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        figures = pool.submit(in_child, work, server.address).result()
+    assert figures.pop("rows") == 3 * tables
+    seconds = figures["step_cpu_seconds"] + used([server]) - before
+    server.kill()  # closing so many tables takes long
+    return {"tables": tables, **figures, "cpu_ms_per_table": round(1000 * seconds / tables, 1)}
+
+
+@click.command()
+@click.option("--tables", default="3000,30000", help="Numbers of tables, separated by commas.")
+def main(tables: str) -> None:
+    """Measure at each number."""
+    results: dict[str, list[dict[str, float]]] = {"backup": [], "restore": []}
+    for count in map(int, tables.split(",")):
+        with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder, s3_server(Path(folder)) as bucket:
+            os.environ |= s3_environment(bucket.client.meta.endpoint_url)
+            with lone_server(Path(folder, "source"), ADDRESS) as server:
+                make_tables(count)
+                results["backup"].append(measure(backup, server, count))
+            with lone_server(Path(folder, "target"), ADDRESS) as server:
+                results["restore"].append(measure(restore, server, count))
+    key = "cpu_ms_per_table"
+    ratio = {name: round(runs[-1][key] / runs[0][key], 2) for name, runs in results.items()}
+    print(json.dumps({"bench": "many-tables", **results, "ratio": ratio}))
+
+
+if __name__ == "__main__":
+    main()

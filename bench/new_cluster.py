@@ -1,0 +1,96 @@
+"""How long until a new cluster has a backup's rows on all three members?
+
+Each side is timed from before its cluster is deployed: ``restore`` with and without cloning, and ``deploy-cluster``
+followed by ``mysql`` or, if it is on the PATH, by MySQL Shell.
+
+Usage: ``python bench/new_cluster.py [--rows 1850000]``. Prints one JSON line. It starts its own local platform.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+import click
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "scenarios"))
+
+from backup_parts.other_tools import SCHEMA, TOOLS, Tool
+from platform_run import Platform, start, stop
+
+from steps.binlogs.replay import executed
+from steps.load_sample_data.data import TABLES
+from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
+from steps.mysql.replication_wait import wait_until_applied
+from steps.mysql.topology import read_topology
+from steps.restore.step import wait_for_primary
+
+SOURCE = "source"
+PATIENCE = 3600
+
+
+def primary(platform: Platform, cluster: str) -> tuple[str, Credentials]:
+    login = root_credentials(platform.kube, platform.kube.cluster(cluster))
+    return wait_for_primary(platform.kube, cluster, login), login
+
+
+def checksums(platform: Platform, cluster: str) -> list[object]:
+    found: list[object] = []
+    for member in read_topology(platform.kube, cluster).members:
+        with session(member.address, SERVER_PORT, primary(platform, cluster)[1], read_timeout=PATIENCE) as connection:
+            found.append(query(connection, "CHECKSUM TABLE " + ", ".join(f"{SCHEMA}.{table}" for table in TABLES)))
+    return found
+
+
+def restore(clone: str, platform: Platform, cluster: str) -> None:
+    new = {"cluster": cluster, "create": "true", "routers": 0, "clone": clone}
+    platform.succeeds("restore", PATIENCE, backup="latest", from_cluster=SOURCE, **new)
+
+
+def deploy_and_load(tool: Tool, dump: Path, platform: Platform, cluster: str) -> None:
+    platform.succeeds("deploy-cluster", cluster=cluster, routers=0)
+    host, login = primary(platform, cluster)
+    tool.load(host, login, dump)
+    with session(host, SERVER_PORT, login) as connection:
+        wait_until_applied(read_topology(platform.kube, cluster), login, str(executed(connection)))
+
+
+def timed(side: Callable[[Platform, str], None], platform: Platform, cluster: str) -> float:
+    started = time.monotonic()
+    side(platform, cluster)
+    seconds = time.monotonic() - started
+    assert checksums(platform, cluster) == 3 * checksums(platform, SOURCE)
+    platform.kube.delete("innodbclusters", cluster)
+    while platform.kube.servers(cluster):
+        time.sleep(0.5)
+    return round(seconds, 1)
+
+
+@click.command()
+@click.option("--rows", default=1_850_000, help="Rows in all tables.")
+def main(rows: int) -> None:
+    """Measure all sides."""
+    platform = start()
+    try:
+        platform.succeeds("deploy-cluster", cluster=SOURCE, servers=1, routers=0)
+        platform.succeeds("load-sample-data", PATIENCE, cluster=SOURCE, rows=rows)
+        platform.succeeds("backup", PATIENCE, cluster=SOURCE)
+        sides = {"cloned": partial(restore, "always"), "replicated": partial(restore, "never")}
+        with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder:
+            for name, tool in TOOLS.items():
+                tool.dump(*primary(platform, SOURCE), Path(folder, name))
+                sides[name] = partial(deploy_and_load, tool, Path(folder, name))
+            seconds = {name: timed(side, platform, name) for name, side in sides.items()}
+    finally:
+        stop(platform)
+    ratio = {name: round(value / seconds["cloned"], 2) for name, value in seconds.items() if name != "cloned"}
+    print(json.dumps({"bench": "new-cluster", "rows": rows, "seconds": seconds, "ratio": ratio}))
+
+
+if __name__ == "__main__":
+    main()
