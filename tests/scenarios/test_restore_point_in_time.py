@@ -1,0 +1,226 @@
+"""Clients write, somebody drops a table, and each recovery is compared with what the clients were told."""
+
+import itertools
+import json
+import threading
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from platform_help import eventually
+from platform_run import kill_server
+from whole_cluster import topology, until_whole
+
+from steps.binlogs.replay import executed, has_channel
+from steps.errors import StepError
+from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, root_credentials, session
+from steps.mysql.innodbcluster import BINLOGS_LABEL
+
+TABLES = ("orders", "payments")
+
+
+def connect(platform, cluster, address=""):
+    credentials = root_credentials(platform.kube, platform.kube.cluster(cluster))
+    return session(address or topology(platform, cluster).primary.address, SERVER_PORT, credentials, read_timeout=120)
+
+
+class Shop:
+    """A schema, and a client for each table that notes when each row was sent and when it was acknowledged."""
+
+    def __init__(self, platform, cluster):
+        self.platform, self.cluster, self.schema = platform, cluster, f"shop_{uuid.uuid4().hex[:6]}"
+        self.sent, self.acknowledged = {}, {}
+        self._numbers = itertools.count()
+        self.commit(f"CREATE SCHEMA {self.schema}")
+        for table in TABLES:
+            self.commit(f"CREATE TABLE {self.schema}.{table} (id INT PRIMARY KEY)")
+
+    def commit(self, statement):
+        with connect(self.platform, self.cluster) as connection:
+            query(connection, statement)
+
+    @contextmanager
+    def writing(self):
+        ended = threading.Event()
+        with ThreadPoolExecutor() as pool:
+            clients = [pool.submit(self._write, table, ended) for table in TABLES]
+            try:
+                yield
+            finally:
+                ended.set()
+            for client in clients:
+                client.result()
+
+    def _write(self, table, ended):
+        kube = self.platform.kube
+        router, credentials = kube.service_address(self.cluster), root_credentials(kube, kube.cluster(self.cluster))
+        while not ended.wait(0.2):
+            with suppress(StepError), session(router, ROUTER_RW_PORT, credentials) as connection:
+                while not ended.wait(0.05):
+                    row = (table, next(self._numbers))
+                    self.sent[row] = datetime.now(UTC)
+                    query(connection, f"INSERT INTO {self.schema}.{table} VALUES ({row[1]})")
+                    self.acknowledged[row] = datetime.now(UTC)
+
+    def wait_for_writes(self):
+        wanted = len(self.acknowledged) + 50
+        eventually(lambda: len(self.acknowledged) >= wanted)
+
+    def archive(self, state):
+        self.platform.kube.patch("innodbclusters", self.cluster, {"metadata": {"labels": {BINLOGS_LABEL: state}}})
+        if state == "on":
+            self.platform.run_schedule("schedule-binlogs")
+        eventually(lambda: bool(self._archivers()) == (state == "on"))
+
+    def _archivers(self):
+        runs = self.platform.kube.all("workflows")
+        ours = [run for run in runs if run["spec"].get("workflowTemplateRef", {}).get("name") == "archive-binlogs"]
+        return [run for run in ours if run.get("status", {}).get("phase") == "Running"]
+
+    def drop_orders(self):
+        """Make the mistake, and find its GTID and time as a person would."""
+        self.wait_for_writes()
+        self.commit(f"DROP TABLE {self.schema}.orders")
+        drop = self.find_statement("orders", "DROP")
+        self.wait_for_writes()
+        return drop["gtid"], datetime.fromisoformat(drop["time"])
+
+    def find_statement(self, table, verb):
+        options = (f"--around={datetime.now(UTC).isoformat()}", f"--table={self.schema}.{table}", "--json")
+
+        def found():
+            listed = self.platform.tiphys("binlogs", "list", "-c", self.cluster, *options)
+            transactions = json.loads(listed.stdout)["transactions"] if listed.returncode == 0 else []
+            return [one for one in transactions if (one["statement"] or "").startswith(verb)]
+
+        return eventually(found)[-1]
+
+    def wait_until_archived(self):
+        self.commit(f"ALTER TABLE {self.schema}.payments COMMENT 'closed'")
+        self.find_statement("payments", "ALTER")
+
+    def check_recovery(self, tables, moment=None, servers=1, **target):
+        """Recover into a new cluster: each member has all that was acknowledged by `moment`, and nothing sent later."""
+        moment, name = moment or datetime.now(UTC), f"copy-{uuid.uuid4().hex[:6]}"
+        new = {"cluster": name, "create": "true", "servers": servers, "routers": 0}
+        try:
+            done = self.platform.succeeds("restore", backup="latest", from_cluster=self.cluster, **new, **target)
+            required = {row for row, at in self.acknowledged.items() if at <= moment and row[0] in tables}
+            members = topology(self.platform, name).members
+            assert len(members) == servers == int(done.outputs["members-online"])
+            assert int(done.outputs["transactions"]) > 0
+            for member in members:
+                rows = self._rows(name, member.address)
+                assert {table for table, _ in rows} == set(tables)
+                assert required <= rows <= {row for row, at in self.sent.items() if at <= moment}
+                if target.get("clone") and member.role == "SECONDARY":
+                    with connect(self.platform, name, member.address) as connection:
+                        assert query(connection, "SELECT state FROM performance_schema.clone_status") == [
+                            ("Completed",)
+                        ]
+            print(f"{target}: {len(required)} rows required, {len(rows)} found; {done.outputs}")
+            return done.outputs
+        finally:
+            if self.platform.kube.find("innodbclusters", name):
+                self.platform.kube.delete("innodbclusters", name)
+
+    def _rows(self, cluster, address):
+        with connect(self.platform, cluster, address) as connection:
+            assert not has_channel(connection)
+            tables = [table for (table,) in query(connection, f"SHOW TABLES IN {self.schema}")]
+            return {
+                (table, number) for table in tables for (number,) in query(connection, f"TABLE {self.schema}.{table}")
+            }
+
+
+@pytest.fixture
+def shop(platform, demo):
+    until_whole(platform, demo)
+    made = Shop(platform, demo)
+    platform.succeeds("backup", cluster=demo)
+    made.archive("on")
+    yield made
+    made.archive("off")
+    made.commit(f"DROP SCHEMA {made.schema}")
+
+
+def test_everything_but_the_mistake_comes_back(shop):
+    with shop.writing():
+        mistake, _ = shop.drop_orders()
+    shop.wait_until_archived()
+    shop.check_recovery(TABLES, servers=2, clone="always", skip_gtid=mistake)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(2400)
+def test_three_recoveries_after_five_minutes_with_two_failovers(platform, shop):
+    end = time.monotonic() + 300
+    platform.succeeds("load-sample-data", cluster=shop.cluster, schema="staff", rows=20_000)
+    with shop.writing():
+        for fault in ("crash", "delete-pod"):
+            shop.wait_for_writes()
+            platform.succeeds("failover-drill", cluster=shop.cluster, fault=fault, max_write_downtime_seconds=120)
+            until_whole(platform, shop.cluster)
+        time.sleep(max(0, end - time.monotonic()))
+        mistake, dropped = shop.drop_orders()
+    shop.wait_until_archived()
+    before = dropped - timedelta(seconds=1)
+    outputs = shop.check_recovery(TABLES, before, until=before.isoformat())
+    last, following = (datetime.fromisoformat(outputs[name]) for name in ("last-committed", "next-committed"))
+    assert last <= before < following
+    shop.check_recovery(TABLES, servers=3, skip_gtid=mistake)
+    shop.check_recovery(["payments"], until="latest")
+    shop.commit("DROP SCHEMA staff")
+
+
+@pytest.mark.soak
+def test_a_gap_is_refused_by_name_before_a_cluster_is_made(platform, shop):
+    backup = platform.succeeds("backup", cluster=shop.cluster).outputs["backup"]
+    shop.wait_until_archived()
+    shop.archive("off")
+    with connect(platform, shop.cluster) as connection:
+        before = executed(connection)
+        query(connection, f"INSERT INTO {shop.schema}.orders VALUES (-1)")
+        lost = executed(connection) - before
+    for member in topology(platform, shop.cluster).members:
+        with connect(platform, shop.cluster, member.address) as connection:
+            query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s)", [str(lost)])
+            query(connection, "FLUSH BINARY LOGS")
+            while len(files := query(connection, "SHOW BINARY LOGS")) > 1:
+                query(connection, f"PURGE BINARY LOGS TO '{files[-1][0]}'")
+    shop.archive("on")
+    shop.commit(f"DROP TABLE {shop.schema}.orders")
+    shop.find_statement("orders", "DROP")
+    done = platform.run("restore", cluster="never", create="true", backup=backup, until="latest")
+    assert done.phase == "Failed" and f"has a gap after backup {backup}: {lost}" in platform.logs(done)
+    assert platform.kube.find("innodbclusters", "never") is None
+
+
+@pytest.mark.soak
+def test_a_replay_goes_on_when_its_primary_is_killed_and_that_member_comes_back(platform, shop):
+    table, name = f"{shop.schema}.orders", f"copy-{uuid.uuid4().hex[:6]}"
+    with connect(platform, shop.cluster) as connection:
+        query(connection, f"INSERT INTO {table} VALUES (0)")
+        for _ in range(2000):
+            query(connection, f"UPDATE {table} SET id = id + 1")
+    shop.wait_until_archived()
+    new = {"cluster": name, "create": "true", "routers": 0, "clone": "never"}
+    run = platform.submit("restore", backup="latest", from_cluster=shop.cluster, until="latest", **new)
+    try:
+        eventually(lambda: platform.kube.find("innodbclusters", name) and topology(platform, name).primary)
+        with connect(platform, name) as connection:
+            eventually(lambda: has_channel(connection) and query(connection, f"TABLE {table}"), 300)
+            query(connection, f"LOCK TABLE {table} READ")  # holds the replay until the operator is done
+            assert query(connection, f"TABLE {table}") < [(2000,)]
+            until_whole(platform, name)
+            kill_server(query(connection, "SELECT @@pid_file")[0][0])
+        done = platform.ended(run, 600)
+        assert done.phase == "Succeeded", platform.logs(done)
+        for member in until_whole(platform, name).members:
+            with connect(platform, name, member.address) as connection:
+                assert query(connection, f"TABLE {table}") == [(2000,)] and not has_channel(connection)
+    finally:
+        platform.kube.delete("innodbclusters", name)
