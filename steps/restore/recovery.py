@@ -83,6 +83,11 @@ def begun_backup(target: Target) -> str:
     return state.backup if state and not state.done else ""
 
 
+def remove_channels(target: Target) -> None:
+    """Remove the recovery's channel from servers: one that crashed as the primary starts with it again."""
+    _configure(target, {})
+
+
 def _begin(connection: Any, source: S3Source, plan: RecoveryPlan, workflow: str, invisible_key: bool) -> RecoveryState:
     """Check the cluster, and note what is going to be changed."""
     advice = "Name a new cluster and set create=true"

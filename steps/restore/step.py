@@ -19,12 +19,12 @@ from steps.kube.client import Kube
 from steps.log import log
 from steps.mysql.connection import Credentials, query, root_credentials
 from steps.mysql.replication_wait import wait_until_applied
-from steps.mysql.topology import read_topology
+from steps.mysql.topology import read_topology, server_addresses
 from steps.restore import request
 from steps.restore.cloning import grow
 from steps.restore.foreign_dumps import log_disabled_events
 from steps.restore.load import RestoreOutputs, restore_from
-from steps.restore.recovery import begun_backup, recover
+from steps.restore.recovery import begun_backup, recover, remove_channels
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
 from steps.s3.bucket import Bucket
@@ -109,6 +109,8 @@ def restore(
         work = partial(recover, plan=plan, workflow=workflow, invisible_key=invisible_key, parallel=parallel)
         with fail_on_sigterm(), read_lease(bucket, plan.backup.name, workflow):
             done = _on_primary(kube, cluster, work)
+        in_group_or_not = tuple(server_addresses(kube.servers(cluster)).values())
+        remove_channels(replaced(_primary(kube, cluster), others=in_group_or_not))
     else:
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
