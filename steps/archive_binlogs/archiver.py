@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -14,16 +15,17 @@ from datetime import UTC, datetime, timedelta
 
 from steps.archive_binlogs.members import MemberLog, choose_member
 from steps.archive_binlogs.monitor import Monitor
-from steps.archive_binlogs.stream import BinlogStream, follow
-from steps.binlogs.archive import Archive
+from steps.archive_binlogs.stream import BinlogStream, SourceLost, SourceSilent, follow
+from steps.binlogs.archive import Archive, piece_number
 from steps.binlogs.documents import DamagedArchive, Gap, Piece, Status
 from steps.binlogs.events import CHUNK_BYTES, HEADER, ROTATE, CorruptBinlog, Event, Transaction
 from steps.binlogs.piece_file import PIECE_BYTES, PieceWriter
-from steps.dumps.encryption import Keyring
+from steps.dumps.encryption import SECRET, Keyring
 from steps.errors import StepError, Temporary
 from steps.log import log
 from steps.mysql.connection import Credentials
 from steps.s3.bucket import ObjectExists
+from steps.s3.inventory import abort_upload, list_uploads
 
 FLUSH_SHARE, MONITOR_SHARE = 0.4, 0.2
 """Of the allowed lag: between two pieces, and between two looks at the group. Finding a lagging member takes two."""
@@ -58,6 +60,9 @@ class Archiver:
         self._source = self._problem = ""
         self._missed_since: float | None = None
         self._flush_at = 0.0
+        self._told: deque[str] = deque(maxlen=20)
+        self._timeouts = 0
+        self._uploads_checked = False
         self.transactions = 0
         self._load()
 
@@ -94,11 +99,28 @@ class Archiver:
         problem = str(error)
         if isinstance(error, ObjectExists):
             problem = "another archiver writes to this history: stop one of the two"
-        if problem != self._problem:
+        elif isinstance(error, CorruptBinlog):
+            problem = (
+                f"the binary log {self._source} is corrupt: {error}. If no other member has these transactions, make a "
+                "backup, then remove the file with FLUSH BINARY LOGS and PURGE BINARY LOGS: the archive records a gap"
+            )
+        elif isinstance(error, SourceLost):
+            problem = f"cannot read the binary log of {self._source}: {error}"
+        if problem not in self._told:
+            if isinstance(error, CorruptBinlog):
+                log("binlog-corruption-found", source=self._source, reason=str(error))
             log("archiving-interrupted", source=self._source, reason=problem)
-        self._problem = problem
+        self._told.append(problem)
+        self._problem, self._uploads_checked = problem, False
         with suppress(StepError):  # S3 may be the problem; then the status shows it by its age
             self._save_status()
+
+    def _resume(self, stream: BinlogStream) -> None:
+        if self._problem:
+            log("archiving-resumed", source=self._source)
+        self._problem, self._timeouts = "", 0
+        self._told.clear()
+        stream.set_patience(0)
 
     def _best_member(self) -> MemberLog | None:
         now, online = time.monotonic(), self._monitor.online
@@ -131,14 +153,21 @@ class Archiver:
         """Archive what a member sends, until another one is the better source."""
         self._source, seen = member.pod, self._monitor.online
         self._flush_at = time.monotonic() + self._max_lag * MONITOR_SHARE
+        begun_at, stream = self._last.number, None
+        if member.encrypted and self._keyring is None and not self._problem:
+            advice = f"put a key into the Secret {SECRET}, and restart archive-binlogs"
+            log("warning-given", message=f"{member.pod} encrypts its binary log, but the archive has no key: {advice}.")
         try:
             with follow(member.address, self._credentials, self._last.known) as stream:
                 log("member-followed", pod=member.pod, primary=member.primary, after=str(self._last.known))
+                stream.set_patience(self._timeouts)
                 for item in stream.reader:
                     self._take(item, stream, member)
                     if (stopping := should_stop()) or time.monotonic() >= self._flush_at:
                         self._flush()
-                        self._problem = ""
+                        # Heartbeats alone prove nothing: they also come on the way to a corrupt event.
+                        if self._last.number > begun_at or self._last.known.contains(member.executed):
+                            self._resume(stream)
                         self._save_status()
                     if stopping:
                         return
@@ -147,10 +176,9 @@ class Archiver:
                         if self._should_leave(member.pod):
                             return
         except StepError as error:
-            self._failed[member.pod] = time.monotonic()
-            if isinstance(error, CorruptBinlog):
-                log("binlog-corruption-found", source=self._source, reason=str(error))
-                raise CorruptBinlog(f"the binary log {self._source} is corrupt: {error}") from error
+            if stream is None or isinstance(error, (SourceLost, CorruptBinlog)):  # all others are about S3
+                self._failed[member.pod] = time.monotonic()
+            self._timeouts += isinstance(error, SourceSilent)
             raise
         finally:
             self._flush()  # the member may have been the last that had them
@@ -159,7 +187,9 @@ class Archiver:
         """Tell whether to change members; the next one has to search its files, so not without a reason."""
         best = self._best_member()
         followed = next((one for one in self._monitor.online if one.pod == pod), None)
-        if best is None or followed is None:
+        if best is None:
+            return False  # servers that take no new connections may still commit, and this stream works
+        if followed is None:
             return True
         return best.pod != pod and (followed.primary or pod in self._monitor.lagging)
 
@@ -195,6 +225,20 @@ class Archiver:
         if writer is not None:
             self._last = writer.finish()
             self.transactions += len(self._last.gtids)
+            if not self._uploads_checked:
+                self._abort_lost_uploads()
+
+    def _abort_lost_uploads(self) -> None:
+        """Remove the parts that a kill or a failure left of pieces which have been stored since."""
+        self._uploads_checked = True
+        bucket, prefix = self._archive.bucket, f"{self._archive.prefix}files/"
+        try:
+            for upload in list_uploads(bucket, prefix):
+                if piece_number(upload.key) <= self._last.number:
+                    abort_upload(bucket, upload)
+                    log("upload-removed", key=upload.key)
+        except StepError as error:
+            log("uploads-not-aborted", key=prefix, reason=str(error))
 
     def _save_status(self) -> None:
         self._flush_at = time.monotonic() + self._max_lag * FLUSH_SHARE
@@ -205,6 +249,6 @@ class Archiver:
                 piece=self._last.number,
                 complete_until=self._complete_until,
                 max_lag_seconds=self._max_lag,
-                problem=self._problem,
+                problem=self._problem or self._monitor.problem,
             )
         )

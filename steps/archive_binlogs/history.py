@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from steps.archive_binlogs.members import MemberLog
 from steps.binlogs.archive import Archive, archives_of
-from steps.binlogs.documents import FOLDER, History, Piece
+from steps.binlogs.documents import FOLDER, DamagedArchive, History, Piece
 from steps.binlogs.spans import belongs_to, gtids_of
 from steps.dumps.catalog import Backup, finished_backups, parse_time
 from steps.kube.client import Object
@@ -52,7 +52,7 @@ def open_history(bucket: Bucket, history: History, logs: Sequence[MemberLog], re
             first = Piece(number=0, known=gtids_of(backup), newest=backup.begin)
             break
     origin = next((backup for backup in backups if backup.name == restored), None)
-    archive = Archive(bucket, replace(history, parent=_parent(bucket, history.namespace, newest, origin)))
+    archive = Archive(bucket, replace(history, parent=_parent(bucket, history, newest, origin)))
     with suppress(ObjectExists):  # an earlier try, or another archiver, got this far
         archive.append(first)
     archive.save_history()
@@ -60,10 +60,14 @@ def open_history(bucket: Bucket, history: History, logs: Sequence[MemberLog], re
     return archive
 
 
-def _parent(bucket: Bucket, namespace: str, member: MemberLog, origin: Backup | None) -> str:
+def _parent(bucket: Bucket, history: History, member: MemberLog, origin: Backup | None) -> str:
     """Return the newest history whose transactions a member has, by its GTIDs or by the backup it was restored from."""
     inherited = f"{member.executed},{origin.gtid_executed if origin else ''}"
-    names = {(namespace, cluster) for cluster in bucket.folders(f"{FOLDER}/{namespace}/")}
+    names = {(history.namespace, cluster) for cluster in bucket.folders(f"{FOLDER}/{history.namespace}/")}
     names |= {(origin.namespace, origin.cluster)} if origin else set()
-    ancestors = [one.history for name in names for one in archives_of(bucket, *name) if one.history.group in inherited]
+    histories: list[History] = []
+    for name in names:
+        with suppress(DamagedArchive):  # another cluster's damage must not stop this archive
+            histories += [one.history for one in archives_of(bucket, *name)]
+    ancestors = [one for one in histories if one.group in inherited and one.name != history.name]
     return max(ancestors, key=lambda one: one.created).name if ancestors else ""

@@ -16,7 +16,7 @@ from steps.mysql.topology import query_view
 TIMEOUT_SECONDS = 2.0
 _LOG_SQL = (
     "SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)), @@global.gtid_executed, @@global.gtid_purged,"
-    " @@global.group_replication_group_name"
+    " @@global.group_replication_group_name, @@global.binlog_encryption"
 )
 
 
@@ -33,6 +33,7 @@ class MemberLog:
         time: by its clock, just before `executed` was read.
         executed: the transactions that it has.
         purged: those of them that are in none of its files.
+        encrypted: whether those files are; the server sends their events decrypted.
     """
 
     pod: str
@@ -43,6 +44,7 @@ class MemberLog:
     time: datetime
     executed: GtidSet
     purged: GtidSet
+    encrypted: bool = False
 
 
 def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[MemberLog]:
@@ -63,7 +65,7 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
                 read_timeout=TIMEOUT_SECONDS,
             ) as connection:
                 view = query_view(connection)
-                microseconds, executed, purged, group = query(connection, _LOG_SQL)[0]
+                microseconds, executed, purged, group, encrypted = query(connection, _LOG_SQL)[0]
         except Temporary:
             return None
         except StepError as error:  # a new server knows neither the account nor the group yet
@@ -79,6 +81,7 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
             time=EPOCH + timedelta(microseconds=microseconds),
             executed=GtidSet.parse(executed),
             purged=GtidSet.parse(purged),
+            encrypted=bool(encrypted),
         )
 
     refusals: list[StepError] = []

@@ -94,7 +94,9 @@ class _ClusterWatch:
             elif not _has_opted_in(current):
                 self._reason = f"{name} has opted out"
             else:
-                self._addresses = addresses
+                # A pod that is being replaced is away, not gone: its volume may have what the others purged.
+                expected = (f"{name}-{number}" for number in range(current["spec"].get("instances", 1)))
+                self._addresses = dict.fromkeys(expected, "") | addresses
         return self._addresses
 
     def reason_to_end(self) -> str:

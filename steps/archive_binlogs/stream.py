@@ -30,6 +30,10 @@ class SourceLost(Temporary):
     """The followed member sends no more."""
 
 
+class SourceSilent(SourceLost):
+    """The followed member hangs, or is busy searching its files or reading a huge event."""
+
+
 class BinlogStream:
     """The events in the packets of a binlog dump.
 
@@ -39,17 +43,22 @@ class BinlogStream:
 
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
-        sock.settimeout(SILENCE_SECONDS)
+        self.set_patience(0)
         self._packets = io.BufferedReader(_Receiver(sock), CHUNK_BYTES)
         self._left, self._continued = 0, False
         self.reader = BinlogReader(self._read)
 
+    def set_patience(self, timeouts: int) -> None:
+        """Wait twice as long for each earlier timeout: a server sends no heartbeat while it reads an event."""
+        self._socket.settimeout(min(SILENCE_SECONDS * 2 ** min(timeouts, 16), IN_TRANSACTION_SECONDS))
+
     @contextmanager
     def patiently(self) -> Iterator[None]:
         """Bear with long silences, for a large transaction."""
+        before = self._socket.gettimeout()
         self._socket.settimeout(IN_TRANSACTION_SECONDS)
         yield
-        self._socket.settimeout(SILENCE_SECONDS)
+        self._socket.settimeout(before)
 
     def _read(self, size: int) -> bytes:
         data = b""
@@ -85,6 +94,8 @@ class _Receiver(io.RawIOBase):
             time.sleep(BATCH_SECONDS)
         try:
             count = self._socket.recv_into(buffer)
+        except TimeoutError as error:
+            raise SourceSilent(f"the server sent nothing for {self._socket.gettimeout():g} s") from error
         except OSError as error:
             raise SourceLost(f"the connection broke: {error}") from error
         if not count:

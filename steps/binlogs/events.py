@@ -96,7 +96,10 @@ class BinlogReader:
         while header := self._read(HEADER.size):
             event, length = self.read_event(header)
             if event.type in (GTID, TAGGED_GTID):
-                gtid, microseconds, size = (_gtid if event.type == GTID else _tagged_gtid)(event.data)
+                try:
+                    gtid, microseconds, size = (_gtid if event.type == GTID else _tagged_gtid)(event.data)
+                except (struct.error, LookupError, ValueError) as error:  # in a log without checksums
+                    raise CorruptBinlog("a GTID event cannot be read") from error
                 events = self._events(event, size - length)
                 yield Transaction(gtid, EPOCH + timedelta(microseconds=microseconds), size, events)
                 _drain(events)
@@ -140,6 +143,8 @@ class BinlogReader:
             left -= length
             if left < 0:
                 raise CorruptBinlog("a transaction is longer than its GTID event says")
+            if event.type == FORMAT_DESCRIPTION:  # a damaged type code, which could switch the checksums off
+                raise CorruptBinlog("a transaction has a format description in it")
             yield event
             if event.rest:
                 _drain(event.rest)

@@ -25,6 +25,7 @@ from steps.binlogs.events import (
     payload_header,
 )
 from steps.dumps.encryption import Cipher, DecryptionError, Keyring, Readable
+from steps.errors import StepError
 from steps.mysql.gtid import Gtid, GtidSet
 from steps.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
 from steps.s3.download import ObjectStream
@@ -70,8 +71,12 @@ class PieceWriter:
         Raises:
             ObjectExists: another archiver was first.
         """
-        self._upload.write(self._zstd.compress(self._buffer) + self._zstd.flush())
-        self._upload.finish()
+        try:
+            self._upload.write(self._zstd.compress(self._buffer) + self._zstd.flush())
+            self._upload.finish()
+        except StepError:
+            self.abort()
+            raise
         gtids, last_commit = GtidSet.of(self._commits), max(self._commits.values())
         piece = Piece(
             number=self._previous.number + 1,

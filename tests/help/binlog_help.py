@@ -17,12 +17,14 @@ from steps.archive_binlogs.history import history_of, open_history
 from steps.archive_binlogs.members import read_logs
 from steps.archive_binlogs.monitor import Monitor
 from steps.backup.step import back_up
+from steps.binlogs.piece_file import open_piece
 from steps.binlogs.plan import RecoveryTarget, plan_recovery
 from steps.binlogs.replay import executed
 from steps.dumps.catalog import read_catalog
 from steps.dumps.encryption import Keyring
 from steps.dumps.server_schema import Selection
 from steps.mysql.connection import query, session
+from steps.mysql.gtid import GtidSet
 
 
 def sql(server, *statements):
@@ -90,6 +92,20 @@ class Archived:
     def plan(self, **target):
         backups = read_catalog(self.bucket).latest(self.name, "tiphys")
         return plan_recovery(self.bucket, backups, RecoveryTarget(**target), self.keyring)
+
+
+def assert_holds_once(archive, executed):
+    """Read all files: they hold each transaction since the history began, exactly once, as their manifests say."""
+    extent = archive.extent()
+    known = extent.first.known
+    for piece in archive.pieces(range(1, extent.last.number + 1)):
+        assert not piece.gaps
+        with open_piece(archive.bucket, piece, Keyring.read(os.environ)) as reader:
+            gtids = [one.gtid for one in reader.transactions()]
+        assert GtidSet.of(gtids) == piece.gtids and len(gtids) == len(piece.gtids) and not known & piece.gtids
+        known |= piece.gtids
+        assert known == piece.known
+    assert known == executed
 
 
 def purge(server):

@@ -89,6 +89,7 @@ def test_every_workflow_has_a_name_of_its_own_that_the_operator_takes(cluster: s
 
 def test_it_is_made_like_the_cluster_itself_but_for_nobody_else(kube: Kube) -> None:
     uid = workflow(kube, "verify-1")
+    kube.patch("innodbclusters", "demo", {"metadata": {"labels": {"tiphys.dev/binlogs": "on"}}})
     made = create_or_resume(kube, order(servers=2), "verify-1")
     spec, metadata = made["spec"], made["metadata"]
     assert (spec["version"], spec["mycnf"]) == ("9.7.1", "[mysqld]\nmax_connections=77\n")

@@ -1,0 +1,214 @@
+"""The archiver on a real group, while members and S3 fail."""
+
+import json
+import os
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+from backup_server import test_address
+from binlog_help import Archived, assert_holds_once, purge, sql
+from platform_help import eventually
+from s3_faults import ALWAYS, Fault, bucket_of, faulty_s3
+
+from steps.archive_binlogs import stream
+from steps.archive_binlogs.history import open_history
+from steps.archive_binlogs.members import read_logs
+from steps.s3 import retry
+
+
+@pytest.fixture(scope="module")
+def s3(versitygw, tmp_path_factory):
+    with faulty_s3(tmp_path_factory.mktemp("s3"), test_address(96, 53)) as made:
+        yield made
+
+
+@pytest.fixture
+def proxy(s3, monkeypatch):
+    monkeypatch.setattr(retry, "BACKOFF_SECONDS", ())
+    yield s3[1]
+    s3[1].meet()
+
+
+@pytest.fixture
+def shop(group, s3):
+    sql(
+        group[0],
+        "CREATE SCHEMA IF NOT EXISTS shop",
+        "CREATE TABLE IF NOT EXISTS shop.t (id SERIAL PRIMARY KEY, note LONGBLOB)",
+    )
+    with closing(bucket_of(s3[0].environment(S3_ENDPOINT=s3[1].url))) as bucket:
+        yield Archived(group, bucket)
+
+
+@pytest.fixture
+def logged(capsys):
+    lines = []
+
+    def of(event):
+        lines.extend(json.loads(line) for line in capsys.readouterr().err.splitlines() if line.startswith("{"))
+        return [line for line in lines if line["event"] == event]
+
+    return of
+
+
+def write(shop, note="''", applied_on=()):
+    gtids = shop.commit(f"INSERT INTO shop.t (note) VALUES ({note})")
+    for member in applied_on:
+        sql(member, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{gtids}')")
+    return gtids
+
+
+def archived(shop, gtids):
+    """Wait until the archive has transactions; return the number of the member that sent its last piece."""
+    eventually(lambda: shop.archive.extent().last.known.contains(gtids))
+    return int(shop.archive.extent().last.source.partition("/")[0][-1])
+
+
+def problem(shop):
+    status = shop.archive.extent().status
+    return status.problem if status else ""
+
+
+@contextmanager
+def corrupted(member, text):
+    """Change the last occurrence of a text in a member's binary log."""
+    path = member.folder / "data" / sql(member, "SHOW BINARY LOGS")[-1][0]
+    with path.open("r+b") as file:
+        at = file.read().rindex(text)
+        os.pwrite(file.fileno(), text[::-1], at)
+        try:
+            yield
+        finally:
+            os.pwrite(file.fileno(), text, at)
+
+
+def test_members_with_other_files_continue_each_other_without_a_gap(shop, group):
+    write(shop, applied_on=group)
+    sql(group[2], "FLUSH BINARY LOGS")
+    first = write(shop, applied_on=group)
+    purge(group[0])
+    purge(group[1])
+    with shop.archiving():
+        assert archived(shop, first) == 2
+        shop.addresses[f"{shop.name}-2"] = ""
+        eventually(lambda: archived(shop, write(shop)) != 2)
+    assert_holds_once(shop.archive, shop.executed())
+
+
+def test_there_is_no_gap_while_a_member_that_is_away_may_have_the_rest(shop, group):
+    wanted = write(shop, applied_on=group)
+    purge(group[0])
+    purge(group[1])
+    shop.addresses[f"{shop.name}-2"] = ""
+    with shop.archiving():
+        eventually(lambda: f"purged {wanted}" in problem(shop))
+        shop.addresses[f"{shop.name}-2"] = group[2].address
+    assert_holds_once(shop.archive, shop.executed())
+
+
+def test_a_member_that_lags_is_left(shop, group):
+    with closing(group[1].connect()) as blocker, shop.archiving():
+        blocker.cmd_query("LOCK TABLES shop.t READ")
+        assert archived(shop, write(shop)) != 1
+    assert_holds_once(shop.archive, shop.executed())
+
+
+def test_a_working_stream_is_kept_while_no_member_answers_new_connections(shop):
+    with shop.archiving():
+        archived(shop, write(shop))
+        shop.addresses = dict.fromkeys(shop.addresses, "")
+        eventually(lambda: "no member is ONLINE" in problem(shop))
+        archived(shop, write(shop))
+
+
+def test_a_member_that_is_slow_to_send_gets_more_time(shop, monkeypatch, logged):
+    monkeypatch.setattr(stream, "SILENCE_SECONDS", 0.05)  # less than between two heartbeats
+    with shop.archiving():
+        eventually(lambda: "nothing for 0.1 s" in str(logged("archiving-interrupted")) and logged("archiving-resumed"))
+
+
+@pytest.mark.parametrize("padding", [0, 3_000_000])
+def test_a_corrupt_event_is_named_and_taken_from_another_member(shop, group, logged, padding):
+    write(shop)
+    write(shop, f"CONCAT(REPEAT('x', {padding}), 'marker')", group)
+    with corrupted(group[1], b"marker"):
+        shop.catch_up()
+    assert logged("binlog-corruption-found")[0]["source"].startswith(f"{shop.name}-1/")
+    assert_holds_once(shop.archive, shop.executed())
+
+
+def test_corruption_of_the_only_copy_is_told_once_and_its_advice_works(shop, logged):
+    shop.addresses = {f"{shop.name}-0": shop.primary.address}
+    write(shop)
+    lost = write(shop, "'marker'")
+    with corrupted(shop.primary, b"marker"), shop.archiving():
+        eventually(lambda: len(logged("member-followed")) > 2)
+        assert "wrong checksum" in problem(shop) and "PURGE BINARY LOGS" in problem(shop)
+        assert len(logged("binlog-corruption-found")) == 1
+        purge(shop.primary)
+        write(shop)
+    assert [gap.gtids for gap in shop.archive.extent().last.gaps] == [lost]
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        Fault(answer=(503, "ServiceUnavailable"), times=ALWAYS),
+        Fault("PUT", "/pieces/", answer=(403, "AccessDenied"), times=ALWAYS),
+        Fault("PUT", "/pieces/", lose_answer=True),
+    ],
+    ids=["away", "denied", "answer-lost"],
+)
+def test_it_catches_up_after_s3_failed(shop, proxy, logged, fault):
+    with shop.archiving():
+        proxy.meet(replace(fault))
+        write(shop)
+        eventually(lambda: any("S3" in line["reason"] for line in logged("archiving-interrupted")))
+        proxy.meet()
+        archived(shop, write(shop))
+        eventually(lambda: not problem(shop))
+    assert logged("archiving-resumed")
+    assert_holds_once(shop.archive, shop.executed())
+
+
+def test_a_failure_of_s3_is_not_blamed_on_the_member(shop, group, proxy):
+    gtids = write(shop, applied_on=group)
+    proxy.meet(Fault("PUT", "/files/", answer=(503, "SlowDown"), times=2))
+    shop.catch_up()
+    assert archived(shop, gtids) != 0
+
+
+def test_the_upload_of_a_killed_archiver_is_removed(shop):
+    client, bucket = shop.bucket.client, shop.bucket.name
+    abandoned, ahead = shop.archive.new_file_key(1), shop.archive.new_file_key(2)
+    for key in (abandoned, ahead):
+        client.create_multipart_upload(Bucket=bucket, Key=key)
+    write(shop)
+    shop.catch_up()
+    uploads = client.list_multipart_uploads(Bucket=bucket, Prefix=shop.archive.prefix)["Uploads"]
+    assert [one["Key"] for one in uploads] == [ahead]
+
+
+def test_two_archivers_say_so_and_store_nothing_twice(shop, logged):
+    with shop.archiving(max_lag=0.5), shop.archiving(max_lag=0.5):
+        for _ in range(10):
+            write(shop)
+        eventually(lambda: write(shop) and str(logged("archiving-interrupted")).count("another archiver"))
+    assert_holds_once(shop.archive, shop.executed())
+    assert len(shop.bucket.keys(f"{shop.archive.prefix}files/")) == shop.archive.extent().last.number
+
+
+def test_a_new_history_knows_its_parent_by_gtids_or_by_its_backup(shop):
+    old = replace(shop.archive.history, namespace=shop.name)
+    logs = read_logs(shop.addresses, shop.account)
+    assert open_history(shop.bucket, old, logs).history.parent == ""
+    shop.bucket.put(f"binlogs/{shop.name}/unrelated/1/history.json", b"damaged")
+    new = replace(old, id="new", group="another", created=old.created + timedelta(days=1))
+    assert open_history(shop.bucket, new, logs).history.parent == old.name
+
+    without_gtids = [replace(one, executed=one.executed - one.executed) for one in logs]
+    elsewhere = replace(new, namespace=f"{shop.name}-copy")
+    restored = open_history(shop.bucket, elsewhere, without_gtids, shop.back_up(include=("shop.t",)))
+    assert restored.history.parent == shop.archive.history.name

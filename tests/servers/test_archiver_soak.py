@@ -1,0 +1,210 @@
+"""The step `archive-binlogs` as a process: huge transactions, encrypted logs, and kills of step, members and S3."""
+
+import base64
+import itertools
+import json
+import os
+import random
+import re
+import shutil
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import s3_faults
+from apiserver_help import ApiServer, pod
+from backup_server import test_address
+from binlog_help import assert_holds_once, purge, sql
+from mysql_group import ROOT, mysql_group
+from platform_help import eventually
+
+from steps.binlogs.archive import archives_of
+from steps.binlogs.piece_file import open_file
+from steps.errors import StepError
+from steps.kube.client import CLUSTER_LABEL, connect
+from steps.mysql.connection import query, session
+from steps.mysql.gtid import GtidSet
+from steps.mysql.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster, root_secret
+from tiphys.local.mysql import packages
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
+
+
+class World:
+    """A group that Kubernetes knows as the cluster demo, an S3 server, and the step between them."""
+
+    def __init__(self, folder, members, stack, monkeypatch):
+        self.folder = folder
+        self.members = stack.enter_context(mysql_group(folder, [test_address(96, 55 + n) for n in range(members)]))
+        self.s3 = s3_faults.Server(folder / "s3", test_address(96, 54))
+        stack.callback(self.s3.stop)
+        self.bucket = stack.enter_context(closing(s3_faults.bucket_of(self.s3.environment())))
+        self.bucket.client.create_bucket(Bucket=self.bucket.name)
+        api = ApiServer(folder)
+        api.start()
+        stack.callback(api.stop)
+        monkeypatch.setenv("KUBECONFIG", str(api.settings.kubeconfig))
+        self.kube = connect("tiphys")
+        cluster = new_cluster("demo", ClusterRequest(members, 0))
+        cluster["metadata"]["labels"][BINLOGS_LABEL] = "on"
+        self.kube.create("innodbclusters", cluster)
+        self.kube.create("secrets", root_secret("demo", ROOT.password))
+        for number in range(members):
+            self.add_pod(number)
+        sql(self.members[0], "CREATE SCHEMA shop", "CREATE TABLE shop.t (id SERIAL PRIMARY KEY, note LONGBLOB)")
+        self.start_step()
+        stack.callback(self.kill_step)
+        eventually(lambda: archives_of(self.bucket, "tiphys", "demo"))
+        (self.archive,) = archives_of(self.bucket, "tiphys", "demo")
+
+    def add_pod(self, number):
+        name = f"demo-{number}"
+        self.kube.create("pods", pod(name, "tiphys", labels={CLUSTER_LABEL: "demo", "component": "mysqld"}))
+        self.kube.patch("pods", name, {"status": {"podIP": self.members[number].address}}, subresource="status")
+
+    def start_step(self):
+        command = [Path(sys.executable).with_name("step"), "archive-binlogs", "--namespace=tiphys", "--cluster=demo"]
+        environment = {**os.environ, **self.s3.environment(), "STEP_OUTPUTS": str(self.folder / "outputs")}
+        with (self.folder / "step.log").open("a") as log:
+            self.step = subprocess.Popen([*command, "--max-lag-seconds=2"], env=environment, stderr=log)
+
+    def kill_step(self):
+        assert self.step.poll() is None, self.log()
+        self.step.kill()
+        self.step.wait()
+
+    def log(self):
+        return (self.folder / "step.log").read_text()
+
+    def assert_complete(self):
+        executed = GtidSet.parse(",".join(sql(one, "SELECT @@gtid_executed")[0][0] for one in self.members))
+        eventually(lambda: time.sleep(0.5) or self.archive.extent().last.known.contains(executed), 600)
+        assert_holds_once(self.archive, executed)
+
+
+@pytest.fixture
+def make_world(versitygw, tmp_path_factory, monkeypatch):
+    with ExitStack() as stack:
+        yield lambda members: World(tmp_path_factory.mktemp("soak"), members, stack, monkeypatch)
+
+
+@pytest.mark.parametrize("rows", [100_000, 1])
+def test_a_transaction_of_a_gigabyte_passes_in_bounded_memory(make_world, monkeypatch, rows):
+    monkeypatch.setenv("TIPHYS_BACKUP_KEY", base64.b64encode(os.urandom(32)).decode())
+    world = make_world(1)
+    (primary,) = world.members
+    sql(primary, "SET GLOBAL group_replication_transaction_size_limit = 0, GLOBAL max_allowed_packet = 1073741824")
+    noise = f"AES_ENCRYPT(REPEAT('x', {10**9 // rows}), n, RANDOM_BYTES(16))"  # which zstd cannot shrink
+    with session(primary.address, 3306, ROOT, read_timeout=1200) as connection:
+        query(connection, f"SET cte_max_recursion_depth = {rows}, block_encryption_mode = 'aes-128-cbc'")
+        numbers = f"WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < {rows})"
+        query(connection, f"INSERT INTO shop.t (note) {numbers} SELECT {noise} FROM s")
+    world.assert_complete()
+    piece = world.archive.extent().last
+    peak = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{world.step.pid}/status").read_text())[1]) >> 10
+    print(f"{rows} rows, {piece.largest:,} bytes, {piece.size:,} stored: peak RSS {peak} MiB")
+    assert min(piece.largest, piece.size) > 10**9 and peak < 256
+
+
+def test_a_pod_that_is_being_replaced_is_awaited_before_a_gap_is_recorded(make_world):
+    world = make_world(2)
+    world.kill_step()
+    world.kube.delete("pods", "demo-1", grace_seconds=0)
+    sql(world.members[0], "INSERT INTO shop.t () VALUES ()")
+    purge(world.members[0])
+    world.start_step()
+    eventually(lambda: "waiting for the other servers" in world.log())
+    world.add_pod(1)
+    world.assert_complete()
+
+
+def with_keyring(mysql, folder):
+    """Return a copy of an installation with a keyring, which only a manifest beside the program can load."""
+    shutil.copy(mysql.command("mysqld")[-1], folder)
+    shutil.copytree(mysql.plugin_dir, folder / "plugins")
+    (folder / "mysqld.my").write_text(json.dumps({"components": "file://component_keyring_file"}))
+    settings = {"path": str(folder / "keys"), "read_only": False}
+    (folder / "plugins" / "component_keyring_file.cnf").write_text(json.dumps(settings))
+    return replace(mysql, programs=(folder, *mysql.programs), plugin_dir=folder / "plugins")
+
+
+def test_an_encrypted_binary_log_is_archived_with_a_warning_if_the_archive_is_plain(make_world, tmp_path, monkeypatch):
+    mysql = with_keyring(packages.find(), tmp_path)
+    monkeypatch.setattr(packages, "find", lambda: mysql)
+    world = make_world(1)
+    (primary,) = world.members
+    insert = "INSERT INTO shop.t () VALUES ()"
+    sql(primary, "SET GLOBAL binlog_encryption = ON", insert, "ALTER INSTANCE ROTATE BINLOG MASTER KEY", insert)
+    assert sql(primary, "SHOW BINARY LOGS")[-1][2] == "Yes"
+    world.assert_complete()
+    restart_step(world, None)
+    sql(primary, insert)
+    world.assert_complete()
+    assert "encrypts its binary log" in world.log()
+
+
+def write_until(ended, members):
+    """Insert numbered rows through whichever member takes them; return the numbers that were acknowledged."""
+    numbers, servers, acknowledged = itertools.count(), itertools.cycle(members), set()
+    while not ended.wait(0.1):
+        with suppress(StepError), session(next(servers).address, 3306, ROOT) as connection:
+            while not ended.wait(0.02):
+                number = next(numbers)
+                query(connection, f"INSERT INTO shop.t (note) VALUES ('<write {number}>')")
+                acknowledged.add(number)
+    return acknowledged
+
+
+def restart_step(world, _dice):
+    world.kill_step()
+    world.start_step()
+
+
+def restart_s3(world, dice):
+    s3 = world.s3
+    s3.process.kill()
+    s3.process.wait()
+    time.sleep(dice.uniform(0, 3))
+    keys = {"ROOT_ACCESS_KEY": s3.key, "ROOT_SECRET_KEY": s3.secret}
+    s3.process = subprocess.Popen(s3.process.args, env=keys, stdout=subprocess.DEVNULL)
+
+
+def restart_member(world, dice):
+    followed = int(re.findall(r'"member-followed".*?demo-(\d)', world.log())[-1])
+    victim = world.members[dice.choice([followed, dice.randrange(3)])]
+    survivor = next(one for one in world.members if one is not victim)
+    sql(victim, "SET PERSIST_ONLY super_read_only = ON")  # or it would take writes before it is back in the group
+    victim.kill()
+    victim.start()
+    victim.wait()
+    eventually(lambda: time.sleep(0.5) or len(sql(survivor, "TABLE performance_schema.replication_group_members")) == 2)
+    victim.join()
+
+
+def test_after_twenty_kills_it_holds_every_acknowledged_write_once(make_world):
+    world, ended = make_world(3), threading.Event()
+    dice = random.Random(seed := random.randrange(10**6))
+    print(f"seed {seed}")
+    eventually(lambda: "member-followed" in world.log())
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write_until, ended, world.members)
+        try:
+            for restart in dice.sample([restart_step, restart_s3, restart_member], counts=[8, 6, 6], k=20):
+                time.sleep(dice.uniform(2, 8))
+                restart(world, dice)
+        finally:
+            ended.set()
+    world.assert_complete()
+    found, last = [], world.archive.extent().last
+    for piece in world.archive.pieces(range(1, last.number + 1)):
+        with open_file(world.bucket, piece, None) as file:
+            found += map(int, re.findall(rb"<write (\d+)>", file.read()))
+    acknowledged = writing.result()
+    print(f"{len(acknowledged)} writes acknowledged, {len(found)} archived in {last.number} pieces")
+    assert acknowledged and acknowledged <= set(found) and len(found) == len(set(found))

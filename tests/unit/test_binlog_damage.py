@@ -1,0 +1,26 @@
+"""Damage that a checksum does not catch."""
+
+import io
+import struct
+
+import pytest
+
+from steps.binlogs.events import FORMAT_DESCRIPTION, GTID, HEADER, TAGGED_GTID, BinlogReader, CorruptBinlog
+
+
+def event(kind, body):
+    return HEADER.pack(0, kind, 1, HEADER.size + len(body), 0, 0) + body
+
+
+@pytest.mark.parametrize(
+    ("log", "reason"),
+    [
+        (event(GTID, b"short"), "cannot be read"),
+        (event(TAGGED_GTID, bytes(2)), "cannot be read"),
+        (event(GTID, struct.pack("<17xq24xB", 1, 98)) + event(FORMAT_DESCRIPTION, bytes(10)), "format description"),
+    ],
+    ids=["gtid", "tagged-gtid", "type-code"],
+)
+def test_it_is_named_as_corruption(log, reason):
+    with pytest.raises(CorruptBinlog, match=reason):
+        list(BinlogReader(io.BytesIO(log).read))
