@@ -6,8 +6,9 @@ from __future__ import annotations
 
 import time
 
+import pytest
 from operator_changes import Changes
-from platform_run import Platform
+from platform_run import Platform, kill_server
 from test_failover_drill import eventually, ledgers, noted
 from whole_cluster import topology, until_whole
 
@@ -93,3 +94,24 @@ def test_every_pod_is_another_one_and_clients_wrote_all_the_time(
 
     again = platform.succeeds("rolling-restart", cluster=demo, since=done.outputs["since"], measure="false")
     assert again.outputs["restarted"] == "" and "had been restarted before" in again.outputs["summary"]
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(3600)
+def test_after_each_of_ten_restarts_the_operator_brings_back_a_killed_member(platform, demo):
+    until_whole(platform, demo)
+    for _ in range(10):
+        restart_and_kill(platform, demo)
+
+
+def restart_and_kill(platform, cluster):
+    started = time.monotonic()
+    outputs = platform.succeeds("rolling-restart", 1800, cluster=cluster).outputs
+    assert outputs["lost-writes"] == "0" and len(outputs["restarted"].split(",")) == 3
+    print(f"{time.monotonic() - started:.0f} s, {outputs['write-downtime-seconds']} s without a write", flush=True)
+    login = root_credentials(platform.kube, platform.kube.cluster(cluster))
+    with session(topology(platform, cluster).secondaries[0].address, SERVER_PORT, login) as connection:
+        ((pid_file,),) = query(connection, "SELECT @@pid_file")
+    kill_server(pid_file)
+    eventually("the group misses it", lambda: not topology(platform, cluster).is_whole)
+    until_whole(platform, cluster)

@@ -9,6 +9,7 @@ import pytest
 from operator_help import address, going, inside, member, outside, peers, uuid
 
 from tiphys.local.innodbcluster.metadata import ClusterMetadata, Instance, RouterInstance, router_id
+from tiphys.local.operator.abandoned_pods import AbandonedPods
 from tiphys.local.operator.decide import (
     STOP_SECONDS,
     AllowDeletion,
@@ -133,6 +134,15 @@ def test_a_minority_has_no_quorum(running: bool, expected: str) -> None:
     ]
     assert status(members) == expected
     assert actions(members) == []
+
+
+@pytest.mark.parametrize("split_first", [True, False])
+def test_a_pod_that_is_deleted_while_two_primaries_are_seen_is_given_up_for_good(split_first):
+    healthy = [going(whole()[0]), *whole()[1:]]
+    split = [healthy[0], member(1, inside(1, peers(1, m1="ONLINE")))]
+    abandoned = AbandonedPods()
+    for members in [split, healthy] if split_first else [healthy, split]:
+        assert (healthy[0] in abandoned.leave_out(members, diagnose(members, True, False))) != split_first
 
 
 def test_two_groups_with_a_primary_each_are_a_split_brain_and_nothing_joins() -> None:

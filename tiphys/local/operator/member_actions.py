@@ -8,6 +8,7 @@ from typing import Any
 
 from tiphys.local.innodbcluster import names
 from tiphys.local.operator import group
+from tiphys.local.operator.abandoned_pods import AbandonedPods
 from tiphys.local.operator.context import ClusterContext
 from tiphys.local.operator.decide import AllowDeletion, AllowShutdown, Errant, Join, Leave, Lost, SetSeeds, decide
 from tiphys.local.operator.diagnose import Diagnosis
@@ -27,6 +28,7 @@ class MemberActions:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
+        self._abandoned = AbandonedPods()
 
     def start(
         self,
@@ -49,7 +51,7 @@ class MemberActions:
         """
         context = self._context
         by_uid = {pod["metadata"]["uid"]: pod for pod in pods}
-        for action in decide(members, diagnosis, deleting):
+        for action in decide(self._abandoned.leave_out(members, diagnosis), diagnosis, deleting):
             member = action.member
             pod = by_uid[member.uid]
             match action:
