@@ -55,7 +55,8 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
     """
     keyring = Keyring.read(os.environ)
     kube = client.connect(namespace)
-    watch = _ClusterWatch(kube, kube.cluster(cluster), stop_on_sigterm())
+    terminated = stop_on_sigterm()
+    watch = _ClusterWatch(kube, kube.cluster(cluster), terminated)
     if not _has_opted_in(watch.resource):
         command = f"kubectl label -n {namespace} innodbcluster {cluster} {BINLOGS_LABEL}=on"
         raise Refused.because([f"{cluster} has not opted in to a binlog archive; run `{command}`"])
@@ -69,6 +70,8 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
                     log("archiving-interrupted", reason=problem)
             if not watch.reason_to_end():
                 time.sleep(SETUP_RETRY_SECONDS)
+    if terminated():  # an evicted pod is retried at once; the schedule would take up to a minute
+        raise Temporary(f"The archiver was stopped after {transactions} transactions; the next one continues there.")
     return ArchiveBinlogsOutputs(transactions, watch.reason_to_end())
 
 

@@ -97,9 +97,9 @@ class Archive:
             start = self._start()
             try:
                 return self._extent_from(start)
-            except DamagedArchive:
+            except DamagedArchive as error:
                 if self._start() == start:  # otherwise it was pruned meanwhile
-                    raise
+                    raise DamagedArchive(f"{error} A new archive begins once {self.prefix} is moved away.") from error
 
     def _start(self) -> int:
         key = self.prefix + START

@@ -208,3 +208,9 @@ def test_after_twenty_kills_it_holds_every_acknowledged_write_once(make_world):
     acknowledged = writing.result()
     print(f"{len(acknowledged)} writes acknowledged, {len(found)} archived in {last.number} pieces")
     assert acknowledged and acknowledged <= set(found) and len(found) == len(set(found))
+
+
+def test_an_evicted_archiver_asks_for_a_retry(make_world):
+    world = make_world(1)
+    world.step.terminate()
+    assert world.step.wait(120) == 75, world.log()
