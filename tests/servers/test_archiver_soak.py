@@ -214,3 +214,5 @@ def test_an_evicted_archiver_asks_for_a_retry(make_world):
     world = make_world(1)
     world.step.terminate()
     assert world.step.wait(120) == 75, world.log()
+    world.start_step()
+    world.assert_complete()
