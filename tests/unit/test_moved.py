@@ -11,6 +11,7 @@ import tiphys
 
 TABLES = [Path(package.__file__).with_name("moved.txt") for package in (steps, tiphys)]
 LINES = [line.split() for table in TABLES for line in table.read_text().splitlines() if not line.startswith("#")]
+PATHS = [(old, new) for old, new in LINES if "." in new]  # test_released_api.py covers members and keywords
 
 
 def place(text):
@@ -18,7 +19,7 @@ def place(text):
     return importlib.import_module(module), name
 
 
-@pytest.mark.parametrize(("old", "new"), LINES, ids=lambda text: text)
+@pytest.mark.parametrize(("old", "new"), PATHS, ids=lambda text: text)
 def test_an_old_path_leads_to_the_new_one(old, new):
     (module, name), (target, new_name) = place(old), place(new)
     public = (
