@@ -203,7 +203,7 @@ class Archiver:
             self._add(item, list(item.events), stream)  # read whole first: a break then costs no other transaction
         else:
             self._flush()
-            with stream.patiently():
+            with stream.long_timeout():
                 self._add(item, item.events, stream)
             self._flush()
 

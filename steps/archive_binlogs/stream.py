@@ -53,7 +53,7 @@ class BinlogStream:
         self._socket.settimeout(min(SILENCE_SECONDS * 2 ** min(timeouts, 16), IN_TRANSACTION_SECONDS))
 
     @contextmanager
-    def patiently(self) -> Iterator[None]:
+    def long_timeout(self) -> Iterator[None]:
         """Bear with long silences, for a large transaction."""
         before = self._socket.gettimeout()
         self._socket.settimeout(IN_TRANSACTION_SECONDS)

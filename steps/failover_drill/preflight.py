@@ -15,7 +15,7 @@ from steps.workload.app_endpoint import app_verify_tls as app_verify_tls_option
 
 
 @dataclass(frozen=True)
-class Preflight:
+class DrillPreflightOutputs:
     """What the guards found."""
 
     go: bool = parameter("Whether the drill goes on: true unless this is a dry run.")
@@ -43,7 +43,7 @@ def drill_preflight(
     app_url: str | None,
     app_verify_tls: bool,
     dry_run: bool,
-) -> Preflight:
+) -> DrillPreflightOutputs:
     """Check that a drill is allowed and safe, and say what it would do. The dry run ends here."""
     from steps.drills.guards import describe_plan, read_facts, require_safe
     from steps.drills.target import choose_target, require_preconditions
@@ -67,4 +67,4 @@ def drill_preflight(
     if app_endpoint := find_app_endpoint(kube, cluster, app_url, verify_tls=app_verify_tls):
         plan = f"{plan} Its users are watched: {require_answers(app_endpoint)}."
     log("plan-made", group=facts.topology.summary(), routers=facts.routers_ready, plan=plan, dry_run=dry_run)
-    return Preflight(not dry_run, facts.production and not dry_run, target.pod, plan)
+    return DrillPreflightOutputs(not dry_run, facts.production and not dry_run, target.pod, plan)

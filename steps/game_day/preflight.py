@@ -11,7 +11,7 @@ from steps.log import log
 
 
 @dataclass(frozen=True)
-class GameDayPreflight:
+class GameDayPreflightOutputs:
     """What was found."""
 
     go: bool = parameter("Whether the game day goes on: true unless this is a dry run.")
@@ -27,7 +27,7 @@ class GameDayPreflight:
 @options.dry_run
 def game_day_preflight(
     namespace: str, cluster: str, workflow: str, drills: str, allow_outage: bool, dry_run: bool
-) -> GameDayPreflight:
+) -> GameDayPreflightOutputs:
     """Check the list of drills and the cluster, and say what would be done. The dry run ends here."""
     from steps.drills.guards import (
         ALLOWED_LABEL,
@@ -69,4 +69,4 @@ def game_day_preflight(
         f"steady, and each with its own guards.{approval} Now: {status.summary}."
     )
     log("plan-made", plan=text, dry_run=dry_run)
-    return GameDayPreflight(not dry_run, production and not dry_run, text)
+    return GameDayPreflightOutputs(not dry_run, production and not dry_run, text)

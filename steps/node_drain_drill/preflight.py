@@ -14,7 +14,7 @@ from steps.workload.app_endpoint import app_verify_tls as app_verify_tls_option
 
 
 @dataclass(frozen=True)
-class DrainPreflight:
+class DrainPreflightOutputs:
     """What the guards found."""
 
     go: bool = parameter("Whether the drill goes on: true unless this is a dry run.")
@@ -52,7 +52,7 @@ def drain_preflight(
     app_url: str | None,
     app_verify_tls: bool,
     dry_run: bool,
-) -> DrainPreflight:
+) -> DrainPreflightOutputs:
     """Check that a node may be drained, and say what would go. The dry run ends here."""
     from steps.drills.guards import read_facts, require_safe
     from steps.health.backup_status import backup_status, judge_backups, read_backups
@@ -97,4 +97,4 @@ def drain_preflight(
         evicts=len(inventory.to_evict),
         dry_run=dry_run,
     )
-    return DrainPreflight(not dry_run, facts.production and not dry_run, inventory.node, description)
+    return DrainPreflightOutputs(not dry_run, facts.production and not dry_run, inventory.node, description)

@@ -39,7 +39,7 @@ from steps.set_config.apply import (
 from steps.set_config.plan import WIDTH, MemberSettings, Plan
 from steps.set_config.restart import bring_back, expiry, roll
 from steps.set_config.settings import forbidden, parse
-from steps.set_config.survey import TIMEOUT, ConfigSurvey, survey
+from steps.set_config.survey import TIMEOUT, ConfigSurvey, inspect_config
 from steps.set_config.undo import NAME, SavedConfig, undo
 from steps.set_config.validate import sources_of
 from steps.termination import stop_on_sigterm
@@ -103,7 +103,7 @@ def set_config(
     elif guards and not dry_run:
         raise Refused.because([*guards, *forbidden(requested or [])])
     try:
-        config_survey = survey(kube, snapshot, credentials, requested)
+        config_survey = inspect_config(kube, snapshot, credentials, requested)
     except StepError as error:
         if guards:  # a dry run without a plan, since a member is away or the ConfigMap is
             raise Refused.because([*guards, *forbidden(requested or [])]) from error

@@ -42,7 +42,7 @@ class ConfigSurvey:
     notes: list[str]
 
 
-def survey(
+def inspect_config(
     kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, requested: Sequence[Setting] | None
 ) -> ConfigSurvey:
     """Read the members' and the stored settings, and plan the request; None restores those of spec.mycnf.

@@ -75,7 +75,7 @@ class Server:
 
 
 @dataclass(frozen=True)
-class Survey:
+class GroupInventory:
     """The state of a group.
 
     Attributes:
@@ -103,14 +103,14 @@ class Survey:
         return None if len(single_primary) != 1 else Mode.SINGLE if single_primary == {True} else Mode.MULTI
 
 
-def findings(survey: Survey, mode: Mode) -> list[Finding]:
+def findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
     """Return the obstacles to switching to a mode now."""
-    found = [*_group(survey, mode), *_busy(survey, mode)]
-    return found if mode is Mode.SINGLE else [*found, *_tables(survey), *_sessions(survey)]
+    found = [*_group(inventory, mode), *_busy(inventory, mode)]
+    return found if mode is Mode.SINGLE else [*found, *_tables(inventory), *_sessions(inventory)]
 
 
-def _group(survey: Survey, mode: Mode) -> list[Finding]:
-    topology, findings = survey.topology, []
+def _group(inventory: GroupInventory, mode: Mode) -> list[Finding]:
+    topology, findings = inventory.topology, []
     majority = topology.expected // 2 + 1
     is_whole = topology.online == len(topology.members) == topology.expected
     is_enough = topology.online >= majority and topology.online == len(topology.members)
@@ -126,17 +126,17 @@ def _group(survey: Survey, mode: Mode) -> list[Finding]:
                 "run check-cluster, and bring it back first",
             )
         )
-    if survey.waiting and mode is Mode.MULTI:
+    if inventory.waiting and mode is Mode.MULTI:
         findings.append(
             Finding(
                 "pods",
-                ", ".join(survey.waiting),
+                ", ".join(inventory.waiting),
                 "In multi-primary mode Oracle's operator brings no server back",
                 "wait until every server's pod is Ready, or look what holds it (kubectl describe pod)",
             )
         )
-    if survey.silent:
-        reasons = "; ".join(f"{pod}: {why}" for pod, why in survey.silent.items())
+    if inventory.silent:
+        reasons = "; ".join(f"{pod}: {why}" for pod, why in inventory.silent.items())
         findings.append(Finding("silent", reasons, "Nobody knows how it is set", "run check-cluster, then this again"))
     versions = sorted({member.version for member in topology.members})
     if len(versions) > 1 and mode is Mode.MULTI:
@@ -151,9 +151,9 @@ def _group(survey: Survey, mode: Mode) -> list[Finding]:
     return findings
 
 
-def _busy(survey: Survey, mode: Mode) -> list[Finding]:
+def _busy(inventory: GroupInventory, mode: Mode) -> list[Finding]:
     findings = []
-    for pod, server in sorted(survey.servers.items()):
+    for pod, server in sorted(inventory.servers.items()):
         if server.stages:
             findings.append(
                 Finding(
@@ -182,32 +182,32 @@ def _busy(survey: Survey, mode: Mode) -> list[Finding]:
     return findings
 
 
-def _tables(survey: Survey) -> list[Finding]:
+def _tables(inventory: GroupInventory) -> list[Finding]:
     findings = []
-    if survey.engines:
+    if inventory.engines:
         findings.append(
             Finding(
                 "engines",
-                f"{_some(survey.engines)}",
+                f"{_some(inventory.engines)}",
                 "Only InnoDB can be certified: the group refuses writes to them (error 3098)",
                 "ALTER TABLE ... ENGINE=InnoDB",
             )
         )
-    if survey.keyless:
+    if inventory.keyless:
         findings.append(
             Finding(
                 "tables-without-key",
-                f"{_some(survey.keyless)}",
+                f"{_some(inventory.keyless)}",
                 "Conflicts are found by key: the group refuses writes to them (error 3098), as it does in either mode",
                 "ALTER TABLE ... ADD PRIMARY KEY",
                 True,
             )
         )
-    if survey.cascades:
+    if inventory.cascades:
         findings.append(
             Finding(
                 "cascading-foreign-keys",
-                f"{_some(survey.cascades)}",
+                f"{_some(inventory.cascades)}",
                 "Rows that a cascade changes are certified by nobody, so in multi-primary mode the group refuses every "
                 "write to the child tables, and those to the parents that cascade (error 3098)",
                 "make them RESTRICT and let the application delete the children",
@@ -217,9 +217,9 @@ def _tables(survey: Survey) -> list[Finding]:
     return findings
 
 
-def _sessions(survey: Survey) -> list[Finding]:
+def _sessions(inventory: GroupInventory) -> list[Finding]:
     findings = []
-    serializable = sorted(pod for pod, server in survey.servers.items() if server.isolation == "SERIALIZABLE")
+    serializable = sorted(pod for pod, server in inventory.servers.items() if server.isolation == "SERIALIZABLE")
     if serializable:
         findings.append(
             Finding(
@@ -229,7 +229,7 @@ def _sessions(survey: Survey) -> list[Finding]:
                 "SET PERSIST transaction_isolation = 'READ-COMMITTED'",
             )
         )
-    sessions = {pod: server.serializable for pod, server in sorted(survey.servers.items()) if server.serializable}
+    sessions = {pod: server.serializable for pod, server in sorted(inventory.servers.items()) if server.serializable}
     if sessions and not serializable:
         findings.append(
             Finding(

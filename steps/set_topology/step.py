@@ -23,9 +23,9 @@ from steps.options import dry_run as dry_run_option
 from steps.options import workflow as workflow_option
 from steps.parameters import OBJECT_NAME, Text
 from steps.parameters.spelling import duration_seconds
-from steps.set_topology.plan import ACCEPTABLE, Finding, Mode, Survey, findings, numbering, unaccepted
+from steps.set_topology.plan import ACCEPTABLE, Finding, GroupInventory, Mode, findings, numbering, unaccepted
 from steps.set_topology.router_check import write_through
-from steps.set_topology.survey import survey
+from steps.set_topology.survey import inspect_group
 from steps.set_topology.switch import roles, to_multi, to_single
 from steps.termination import stop_on_sigterm
 
@@ -111,7 +111,7 @@ def set_topology(
         read_settled_cluster(kube, cluster, credentials) if is_multi else read_cluster(kube, cluster, credentials)
     )
     waiting = [f"{name_of(pod)} {why}" for pod in snapshot.servers if (why := why_not_ready(pod))]
-    group = replace(survey(snapshot.topology, credentials), waiting=waiting)
+    group = replace(inspect_group(snapshot.topology, credentials), waiting=waiting)
     chosen = group.topology.member_in_pod(primary) if primary else None
     if primary and (chosen is None or chosen.state != "ONLINE"):
         raise BadParameters(
@@ -165,7 +165,7 @@ def _finish(
     topology: Topology,
     workflow: str,
     seconds: float,
-    group: Survey,
+    group: GroupInventory,
     target: Mode,
     obstacles: Sequence[Finding],
     note: multi_primary.MultiPrimaryMode | None = None,
@@ -184,7 +184,7 @@ def _finish(
 
 
 def _plan(
-    group: Survey,
+    group: GroupInventory,
     target: Mode,
     reasons: Sequence[str],
     obstacles: Sequence[Finding],

@@ -7,9 +7,9 @@ from typing import Any
 from steps.errors import StepError
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.mysql.topology import Topology
-from steps.set_topology.plan import Server, Survey
+from steps.set_topology.plan import GroupInventory, Server
 
-OURS = "('mysql', 'sys', 'information_schema', 'performance_schema', 'mysql_innodb_cluster_metadata')"
+SYSTEM_SCHEMAS = "('mysql', 'sys', 'information_schema', 'performance_schema', 'mysql_innodb_cluster_metadata')"
 SETTINGS_SQL = (
     "SELECT @@global.group_replication_single_primary_mode, @@global.transaction_isolation,"
     " @@global.auto_increment_increment, @@global.auto_increment_offset, @@global.server_id"
@@ -34,14 +34,15 @@ STAGES_SQL = (
 )
 KEYLESS_SQL = (
     "SELECT CONCAT(t.table_schema, '.', t.table_name) FROM information_schema.tables t"
-    f" WHERE t.table_type = 'BASE TABLE' AND t.engine = 'InnoDB' AND t.table_schema NOT IN {OURS}"
+    f" WHERE t.table_type = 'BASE TABLE' AND t.engine = 'InnoDB' AND t.table_schema NOT IN {SYSTEM_SCHEMAS}"
     " AND NOT EXISTS (SELECT 1 FROM information_schema.statistics s WHERE s.table_schema = t.table_schema"
     " AND s.table_name = t.table_name AND s.non_unique = 0 GROUP BY s.index_name HAVING SUM(s.nullable = 'YES') = 0)"
     " ORDER BY 1 LIMIT 1000"
 )
 ENGINES_SQL = (
     "SELECT CONCAT(table_schema, '.', table_name, ' (', engine, ')') FROM information_schema.tables"
-    f" WHERE table_type = 'BASE TABLE' AND engine <> 'InnoDB' AND table_schema NOT IN {OURS} ORDER BY 1 LIMIT 1000"
+    f" WHERE table_type = 'BASE TABLE' AND engine <> 'InnoDB' AND table_schema NOT IN {SYSTEM_SCHEMAS}"
+    " ORDER BY 1 LIMIT 1000"
 )
 CASCADES_SQL = (
     "SELECT CONCAT(constraint_schema, '.', table_name, ' (', constraint_name, ')')"
@@ -51,7 +52,7 @@ CASCADES_SQL = (
 )
 
 
-def survey(topology: Topology, credentials: Credentials) -> Survey:
+def inspect_group(topology: Topology, credentials: Credentials) -> GroupInventory:
     """Ask every ONLINE member of itself, and one of them for its tables."""
     servers: dict[str, Server] = {}
     silent: dict[str, str] = {}
@@ -74,7 +75,7 @@ def survey(topology: Topology, credentials: Credentials) -> Survey:
         except StepError as error:
             silent[pod] = str(error)
     keyless, engines, cascades = tables or ([], [], [])
-    return Survey(
+    return GroupInventory(
         topology=topology, servers=servers, silent=silent, keyless=keyless, engines=engines, cascades=cascades
     )
 

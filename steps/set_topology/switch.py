@@ -16,7 +16,7 @@ from steps.mysql.restart import QUEUES_SQL, election_weights
 from steps.mysql.restart_plan import preferred_primary
 from steps.mysql.topology import Member, Topology, read_topology
 from steps.set_topology.plan import Mode, numbering
-from steps.set_topology.survey import survey
+from steps.set_topology.survey import inspect_group
 
 LOOK_SECONDS = 0.2
 TO_MULTI = "SELECT group_replication_switch_to_multi_primary_mode()"
@@ -34,7 +34,7 @@ def to_multi(
     Raises:
         TimedOut: the majority did not say so in time.
     """
-    group = survey(read_topology(kube, cluster, credentials=credentials), credentials)
+    group = inspect_group(read_topology(kube, cluster, credentials=credentials), credentials)
     numbers = numbering(group.servers)
     previous = {pod: [group.servers[pod].increment, group.servers[pod].offset] for pod in numbers}
     # Numbers in the note already are from before an interrupted attempt.
@@ -73,7 +73,7 @@ def to_single(
         TimedOut: the majority did not say so in time.
     """
     topology = read_topology(kube, cluster, credentials=credentials)
-    if topology.primary is None or survey(topology, credentials).mode is not Mode.SINGLE:
+    if topology.primary is None or inspect_group(topology, credentials).mode is not Mode.SINGLE:
         chosen = choose(topology, credentials, preferred or (note.primary if note else ""))
         _switch_mode(chosen, credentials, TO_SINGLE, (chosen.id,), seconds)
         topology = _wait(kube, cluster, credentials, Mode.SINGLE, chosen.pod, seconds)

@@ -18,7 +18,7 @@ from steps.upgrade_cluster import operator_version
 from steps.upgrade_cluster.compatibility import ACCEPTABLE, findings
 from steps.upgrade_cluster.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
 from steps.upgrade_cluster.plan import Plan
-from steps.upgrade_cluster.survey import server_versions, survey
+from steps.upgrade_cluster.survey import inspect_servers, server_versions
 from steps.upgrade_cluster.version_path import Version, lowest, parse, upgrade_path
 
 if TYPE_CHECKING:
@@ -127,7 +127,9 @@ def preflight(
     obstacles = operator_version.finding(
         operator_version.read_operator(kube, snapshot.cluster, snapshot.servers), request.version
     )
-    obstacles += findings(survey(kube, snapshot.cluster, snapshot.topology, credentials), path.current, request.version)
+    obstacles += findings(
+        inspect_servers(kube, snapshot.cluster, snapshot.topology, credentials), path.current, request.version
+    )
     if not path.refused:
         reasons += [str(one) for one in obstacles if one.stops and one.name not in request.accepted]
     outdated = [pod for pod, tag in images.items() if tag != str(request.version)]

@@ -56,7 +56,7 @@ def server_versions(topology: Topology, credentials: Credentials) -> dict[str, V
     return versions
 
 
-def survey(kube: Kube, cluster: Object, topology: Topology, credentials: Credentials) -> Inventory:
+def inspect_servers(kube: Kube, cluster: Object, topology: Topology, credentials: Credentials) -> Inventory:
     """Return what there is on the servers and in the cluster's objects; what cannot be read is named in it."""
     name = str(cluster["metadata"]["name"])
     cnf = {"spec.mycnf": str(cluster["spec"].get("mycnf") or "")}

@@ -115,7 +115,7 @@ class Runs:
 
     def _failure(self, run: Object) -> ToolError:
         messages = StepMessages(self._cluster)
-        messages.look(run)
+        messages.poll(run)
         causes = [messages.why.get(row.id) or row.message for row in rows(run) if row.pod and row.phase in FAILED]
         cause = next(filter(None, causes), run["status"].get("message") or "it left no result")
         return ToolError(f"run {run['metadata']['name']} failed: {' '.join(cause.split())}")

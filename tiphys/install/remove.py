@@ -18,7 +18,7 @@ Object = dict[str, Any]
 Report = Callable[[str, str], None]
 """Called with an action, `removed` or `waiting`, and the name of the object."""
 
-BOOK = "tiphys-drills"
+JOURNAL_CONFIGMAP = "tiphys-drills"
 """ConfigMap where drills record the changes that they have not undone yet."""
 PAUSE_SECONDS = 0.5
 _DEFAULT_OBJECTS = {
@@ -115,8 +115,8 @@ def blocking_work(kube: Kube) -> list[str]:
     """Return the reasons not to uninstall now: active runs, and changes of drills that are not undone."""
     lines = [f"run {run['metadata']['name']} has not ended" for run in _active_runs(kube) if not _archives_binlogs(run)]
     with contextlib.suppress(NotFound):
-        journal = kube.cluster.config_map(BOOK)
-        lines += [f"changes of {key} are not undone yet (ConfigMap {BOOK})" for key in sorted(journal)]
+        journal = kube.cluster.config_map(JOURNAL_CONFIGMAP)
+        lines += [f"changes of {key} are not undone yet (ConfigMap {JOURNAL_CONFIGMAP})" for key in sorted(journal)]
     return lines
 
 

@@ -88,7 +88,7 @@ def follow(cluster: Cluster, name: str, *, timeout: float | None, appear: float 
             now = time.monotonic()
             try:
                 workflow, last_answer = cluster.workflow(name), now
-                step_messages.look(workflow)
+                step_messages.poll(workflow)
                 display.show(workflow, step_messages)
                 if phase_of(workflow) in ENDED:
                     return workflow

@@ -35,7 +35,7 @@ class StepMessages:
         self._ended: set[str] = set()
         self._last_read: dict[str, float] = {}
 
-    def look(self, workflow: Object) -> None:
+    def poll(self, workflow: Object) -> None:
         """Ask the pods of a run that may have something new to say.
 
         Raises:

@@ -176,12 +176,12 @@ class Parser:
             arguments = self.items(")")
             return _call(token.text, function, arguments)
 
-        def look(env: Mapping[str, Any]) -> Any:
+        def read_variable(env: Mapping[str, Any]) -> Any:
             if token.text not in env:
                 raise MissingError(f"unknown name {token.text} in {self.text!r}")
             return env[token.text]
 
-        return look
+        return read_variable
 
     def items(self, end: str) -> list[Evaluate]:
         """Read values with commas between them, up to `end`."""
