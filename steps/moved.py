@@ -176,7 +176,7 @@ def _add_aliases(cls: Any, renames: dict[str, str]) -> None:
         _link_overrides(subclass, renames)
 
 
-def _link_overrides(cls: type, renames: dict[str, str]) -> None:
+def _link_overrides(cls: type[object], renames: dict[str, str]) -> None:
     """Make what a subclass or its mixin overrides under either name take effect under both."""
     for old, new in renames.items():
         defined = vars(_defining_class(cls, old, new))
