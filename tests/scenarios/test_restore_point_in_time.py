@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import re
 import threading
 import time
 import uuid
@@ -17,6 +18,7 @@ from whole_cluster import topology, until_whole
 from steps.binlogs.replay import executed, has_channel
 from steps.errors import StepError
 from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, root_credentials, session
+from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import BINLOGS_LABEL
 
 TABLES = ("orders", "payments")
@@ -195,7 +197,8 @@ def test_a_gap_is_refused_by_name_before_a_cluster_is_made(platform, shop):
     shop.commit(f"DROP TABLE {shop.schema}.orders")
     shop.find_statement("orders", "DROP")
     done = platform.run("restore", cluster="never", create="true", backup=backup, until="latest")
-    assert done.phase == "Failed" and f"has a gap after backup {backup}: {lost}" in platform.logs(done)
+    named = re.search(rf"has a gap after backup {backup}: (\S+)", platform.logs(done))
+    assert done.phase == "Failed" and GtidSet.parse(named[1]).contains(lost)  # Routers write, too
     assert platform.kube.find("innodbclusters", "never") is None
 
 
