@@ -28,6 +28,8 @@ _MODE = re.compile(r"(?:/\*!\d*\s*)?SET\s+(?:SESSION\s+)?sql_mode\s*=\s*(.*)", r
 _DELIMITER = re.compile(r"[ \t]*DELIMITER[ \t]+(\S+)[^\n]*(?:\n|\Z)", re.IGNORECASE)
 _BEGIN = re.compile(r"-- begin ([a-z ]+?) (['`\"].*)")
 _END = re.compile(r"-- end ")
+_AFTER_PROGRAM = re.compile(r"\s*(?:DELIMITER ;|/\*!\d+ SET |\Z)", re.IGNORECASE)
+"""What follows a stored program in a dump."""
 
 
 @dataclass(frozen=True)
@@ -78,7 +80,7 @@ def statements(text: str) -> Iterator[Statement]:
             continue
         if skipped := mode.match(text, position):
             kept = skipped.group()
-            if delimiter != ";" and skipped.lastgroup == "comment" and kept.endswith(delimiter):
+            if delimiter != ";" and skipped.lastgroup == "comment" and _AFTER_PROGRAM.match(text, skipped.end()):
                 # A routine whose last line ends with a comment: dumps write the delimiter behind it all the same.
                 kept = kept.removesuffix(delimiter)
             parts.append(kept)
@@ -170,9 +172,13 @@ def enums_without_empty(sql: str) -> list[str]:
     return [unquoted(name) for name in lacking]
 
 
-_COMPUTED = re.compile(
-    r"\s*(?:(`(?:[^`]|``)*`) .*?\bGENERATED ALWAYS AS \(|(?:UNIQUE |FULLTEXT |SPATIAL )?KEY (`(?:[^`]|``)*`) .*\(\()"
-)
+_GENERATED = re.compile(r"^\s*(`(?:[^`]|``)*`) .*?\bGENERATED ALWAYS AS \(", re.MULTILINE)
+_EXPRESSION = re.compile(r"\bKEY .*[(,]\(|\bCHECK \(|PARTITION BY .*\(.*\(")
+
+
+def blank_quoted(sql: str) -> str:
+    """Return a statement of the same length, with spaces in place of its literals, quoted names and comments."""
+    return _SKIPPED.sub(lambda found: " " * len(found.group()), sql)
 
 
 def _without_texts(sql: str) -> str:
@@ -181,9 +187,9 @@ def _without_texts(sql: str) -> str:
 
 
 def computed_parts(sql: str) -> frozenset[str]:
-    """Return the generated columns of a CREATE TABLE statement, and its keys over expressions."""
-    found = (_COMPUTED.match(line) for line in _without_texts(sql).splitlines()[1:])
-    return frozenset(unquoted(part.group(1) or part.group(2)) for part in found if part)
+    """Return the generated columns of a CREATE TABLE statement, and "" if a key, check or partitioning computes."""
+    columns = frozenset(map(unquoted, _GENERATED.findall(_without_texts(sql))))
+    return columns | {""} if _EXPRESSION.search(blank_quoted(sql)) else columns
 
 
 def has_auto_increment(text: str) -> bool:

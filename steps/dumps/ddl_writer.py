@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.dumps.server_schema import SchemaInfo
+from steps.dumps.table_definition import read_exact_definition
 from steps.errors import StepError
 from steps.log import log
 from steps.mysql.connection import query, quoted
@@ -62,6 +63,8 @@ def _text(value: Any) -> str:
 def table(connection: Any, header: Header, schema: str, name: str) -> str:
     """Return ``S@T.sql``."""
     created = _show_create(connection, f"SHOW CREATE TABLE {quoted(schema)}.{quoted(name)}")["Create Table"]
+    if "?" in created:
+        created = read_exact_definition(connection, schema, name)
     _check_labels(connection, schema, name, created)
     created = created.replace("CREATE TABLE", "CREATE TABLE IF NOT EXISTS", 1)
     return (
@@ -144,7 +147,7 @@ _VARIABLES = (
 )
 
 
-def _session_settings(row: Mapping[str, str], end: str) -> tuple[str, str]:
+def _session_settings(connection: Any, schema: str, row: Mapping[str, str], end: str) -> tuple[str, str]:
     """Return what sets a stored program's own session variables, and what puts back the old ones."""
     # The text of the program is in this file's encoding, whatever it was written in once.
     values = {"character_set_client": "utf8mb4", "character_set_results": "utf8mb4"}
@@ -157,13 +160,43 @@ def _session_settings(row: Mapping[str, str], end: str) -> tuple[str, str]:
             before += f"/*!50003 SET @{kept} = @@{name} */ {end}\n"
             before += f"/*!50003 SET {name:<21} = '{row[name]}' */ {end}\n"
             after = f"/*!50003 SET {name:<21} = @{kept.strip()} */ {end}\n" + after
+    # Parameters and variables have the collation that the schema had when the program was created.
+    then, now = row["Database Collation"], _text(query(connection, "SELECT @@collation_database")[0][0])
+    if then != now:
+        before = f"{_alter_collation(schema, then)} {end}\n{before}"
+        after += f"{_alter_collation(schema, now)} {end}\n"
     return before, after
+
+
+def _alter_collation(schema: str, collation: str) -> str:
+    return f"ALTER DATABASE {quoted(schema)} CHARACTER SET {collation.partition('_')[0]} COLLATE {collation}"
+
+
+_ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", "\r": r"\r", "\0": r"\0"})
+
+
+def _show_program(connection: Any, kind: str, name: str) -> dict[str, str]:
+    """Run SHOW CREATE for a library, event or routine of the default schema.
+
+    The server writes its COMMENT with backslash escapes even if its SQL mode reads none; this takes them out.
+    """
+    row = _show_create(connection, f"SHOW CREATE {kind.upper()} {quoted(name)}")
+    if "NO_BACKSLASH_ESCAPES" in row["sql_mode"]:
+        prefix = kind.lower() if kind in ("Library", "Event") else "routine"
+        source = "information_schema." + ("libraries" if kind == "Library" else f"{prefix}s")
+        sql = f"SELECT {prefix}_comment FROM {source} WHERE {prefix}_schema = DATABASE() AND {prefix}_name = %s"
+        for (comment,) in query(connection, sql, [name]):
+            clause = "COMMENT '" + _text(comment).replace("'", "''") + "'"
+            row[f"Create {kind}"] = row[f"Create {kind}"].replace(clause.translate(_ESCAPES), clause, 1)
+    return row
 
 
 def _definition(row: Mapping[str, str], key: str, what: str) -> str:
     if not row[key]:
         raise StepError(f"The server does not show {what} to this user: SHOW_ROUTINE, EVENT and TRIGGER are needed.")
-    return row[key]
+    # A comment in the last line would hide the delimiter from other loaders.
+    last_line = row[key].rpartition("\n")[2]
+    return row[key] + ("\n" if "--" in last_line or "#" in last_line else "")
 
 
 def schema(
@@ -229,7 +262,7 @@ def _heading(what: str, schema: str) -> str:
 def _libraries(connection: Any, schema: str, names: Sequence[str]) -> str:
     text = _heading("libraries", schema) if names else ""
     for name in names:
-        row = _show_create(connection, f"SHOW CREATE LIBRARY {quoted(name)}")
+        row = _show_program(connection, "Library", name)
         full = f"library {quoted(schema)}.{quoted(name)}"
         text += (
             f"\n-- begin {full}\nDROP LIBRARY IF EXISTS {quoted(name)};\n"
@@ -245,13 +278,13 @@ def _events(connection: Any, schema: str, names: Sequence[str], enabled: frozens
         return ""
     text = _heading("events", schema) + "/*!50106 SET @save_time_zone= @@TIME_ZONE */ ;\n"
     for number, event in enumerate(names):
-        row = _show_create(connection, f"SHOW CREATE EVENT {quoted(event)}")
+        row = _show_program(connection, "Event", event)
         body = _definition(row, "Create Event", f"event {schema}.{event}")
         body = body.replace(" EVENT ", " EVENT IF NOT EXISTS ", 1)
         if event in enabled:
             # A secondary never runs events; a restored primary must.
             body = body.replace(" DISABLE ON REPLICA ", " ENABLE ", 1)
-        before, after = _session_settings(row, ";;")
+        before, after = _session_settings(connection, schema, row, ";;")
         full = f"event {quoted(schema)}.{quoted(event)}"
         text += (
             f"\n-- begin {full}\n/*!50106 DROP EVENT IF EXISTS {quoted(event)} */"
@@ -265,9 +298,9 @@ def _routines(connection: Any, schema: str, functions: Sequence[str], procedures
     text = _heading("routines", schema) if functions or procedures else ""
     for kind, names in (("Function", functions), ("Procedure", procedures)):
         for routine in names:
-            row = _show_create(connection, f"SHOW CREATE {kind.upper()} {quoted(routine)}")
+            row = _show_program(connection, kind, routine)
             body = _definition(row, f"Create {kind}", f"{kind.lower()} {schema}.{routine}")
-            before, after = _session_settings(row, ";")
+            before, after = _session_settings(connection, schema, row, ";")
             full = f"{kind.lower()} {quoted(schema)}.{quoted(routine)}"
             text += (
                 f"\n-- begin {full}\n/*!50003 DROP {kind.upper()} IF EXISTS {quoted(routine)} */;\n{before}"
@@ -284,7 +317,7 @@ def triggers(connection: Any, header: Header, schema: str, name: str, names: lis
     for trigger in names:
         row = _show_create(connection, f"SHOW CREATE TRIGGER {quoted(trigger)}")
         body = _definition(row, "SQL Original Statement", f"trigger {schema}.{trigger}")
-        before, after = _session_settings(row, ";")
+        before, after = _session_settings(connection, schema, row, ";")
         full = f"trigger {quoted(schema)}.{quoted(trigger)}"
         text += (
             f"\n-- begin {full}\n{before}/*!50032 DROP TRIGGER IF EXISTS {quoted(trigger)} */;\n"

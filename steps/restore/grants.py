@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import groupby
 from typing import Any
 
-from steps.dumps.ddl_reader import Statement, statements
+from steps.dumps.ddl_reader import Statement, blank_quoted, statements
 from steps.dumps.metadata import RestorePlan
 from steps.log import log
 from steps.mysql.connection import query, refuses_statement, session, unquoted
@@ -16,6 +16,9 @@ from steps.restore.rows import Target
 
 _REVOKE = re.compile(r"\s*REVOKE\b", re.IGNORECASE)
 _ON = re.compile(r"\bON\s+(?:TABLE\s+|FUNCTION\s+|PROCEDURE\s+|LIBRARY\s+)?(`(?:[^`]|``)+`)\.(?:(`(?:[^`]|``)+`)|\*)")
+_PRIVILEGE = re.compile(r"(\w[\w ]*\w)(?: \(([ ,]*)\))?")
+_NAME = re.compile(r"`(?:[^`]|``)+`")
+_NO_SUCH_COLUMN = 1054
 _NO_SUCH = frozenset({1049, 1146, 1305})
 """Unknown database, table, routine: the server keeps grants on what was dropped, and gives none on it."""
 
@@ -27,7 +30,8 @@ def grant_privileges(target: Target, plan: RestorePlan, accounts: Sequence[str],
     that it must not have is removed again.
     """
     todo = [s for s in statements(plan.users) if s.kind and s.kind != "user" and s.name in accounts]
-    if any(_REVOKE.match(s.sql) for s in todo):
+    literal_names = plan.instance.rest.get("partialRevokes")
+    if any(_REVOKE.match(s.sql) or (literal_names and _has_wildcard(s.sql)) for s in todo):
         allow_partial_revokes(target)
     tables = {(table.meta.schema.lower(), table.meta.table.lower()) for table in plan.tables}
     restored = []
@@ -53,11 +57,28 @@ def _grant(
                 query(connection, f"DROP USER IF EXISTS {account}")
                 missing.add("account", account, f"it would have more rights than before: {statement.sql}: {error}")
                 return False
-            if error.errno in _NO_SUCH and not _is_restored(statement.sql, tables):
+            if error.errno == _NO_SUCH_COLUMN and len(parts := split_grant(statement.sql)) > 1:
+                _grant(connection, account, [Statement(part) for part in parts], tables, missing)
+            elif error.errno == _NO_SUCH_COLUMN or (
+                error.errno in _NO_SUCH and not _is_restored(statement.sql, tables)
+            ):
                 log("grant-skipped", account=account, grant=statement.sql, reason=str(error))
             else:
                 missing.add("grant", f"{account}: {statement.sql}", str(error))
     return True
+
+
+def split_grant(sql: str) -> dict[str, str]:
+    """Split a GRANT on a table or routine into one per privilege and column; map each to its quoted column, or ""."""
+    if not object_of_grant(sql):
+        return {sql: ""}
+    bare = blank_quoted(sql)
+    end = bare.find(" ON ")
+    parts = {}
+    for privilege in _PRIVILEGE.finditer(bare, len("GRANT "), end):
+        for column in _NAME.findall(sql, *privilege.span()) or [""]:
+            parts[f"GRANT {privilege.group(1)}{f' ({column})' if column else ''}{sql[end:]}"] = column
+    return parts
 
 
 def allow_partial_revokes(target: Target) -> None:
@@ -70,6 +91,12 @@ def allow_partial_revokes(target: Target) -> None:
             if not query(connection, "SELECT @@global.partial_revokes")[0][0]:
                 query(connection, "SET PERSIST partial_revokes = ON")
                 log("partial-revokes-enabled", member=address)
+
+
+def _has_wildcard(sql: str) -> bool:
+    """Tell whether a grant on a schema would also match other schemas if partial_revokes were OFF."""
+    found = _ON.search(sql)
+    return bool(found and not found.group(2) and {"_", "%"} & set(found.group(1)))
 
 
 def _is_restored(sql: str, tables: set[tuple[str, str]]) -> bool:

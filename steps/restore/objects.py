@@ -10,10 +10,13 @@ from typing import Any
 from steps.dumps.ddl_reader import Statement, statements
 from steps.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
 from steps.errors import StepError, Temporary
+from steps.log import log
 from steps.mysql.connection import query, quoted, refuses_statement, translate_error
+from steps.restore.adapt_program import with_reads_sql_data, without_version_comment
 from steps.restore.adapt_table import needs_own_key, with_invisible_key, without_place
 from steps.restore.indexes import DeferredIndexes
 from steps.restore.missing import MissingObjects
+from steps.restore.rows import SQL_MODE
 
 _CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
 _NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
@@ -60,24 +63,44 @@ def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) 
         query(connection, f"USE {quoted(schema.name)}")
         kept = (s for s in statements(schema.ddl) if s.kind not in ("library", "event"))
         run_statements(connection, f"routines of {schema.name}", kept, missing)
-    # A view may use another one, of any schema: place-holders first.
-    for what in ("before", "ddl"):
-        for home, view in dependents_first(plan.schemas):
-            query(connection, f"USE {quoted(home)}")
-            todo = statements(getattr(view, what))
-            if not run_statements(connection, f"view {view.name}", todo, missing, ("view", view.name)):
-                # A place-holder that stayed would pass for the view.
-                query(connection, f"DROP VIEW IF EXISTS {quoted(view.name.removeprefix(f'{home}.'))}")
+    _create_views(connection, plan, missing)
     for schema in plan.schemas:
         query(connection, f"USE {quoted(schema.name)}")
         for table in schema.tables:
-            run_statements(connection, f"triggers of {table.name}", statements(table.triggers), missing)
+            # A restore of single tables must not change the collation of a schema that is in use.
+            todo = (
+                s for s in statements(table.triggers) if not (schema.partial and s.sql.startswith("ALTER DATABASE"))
+            )
+            run_statements(connection, f"triggers of {table.name}", todo, missing)
+
+
+def _create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+    def create(home: str, view: ViewPlan, sql: str, noted: MissingObjects | None) -> None:
+        query(connection, f"USE {quoted(home)}")
+        if not run_statements(connection, f"view {view.name}", statements(sql), noted, ("view", view.name)):
+            # A place-holder that stayed would pass for the view.
+            query(connection, f"DROP VIEW IF EXISTS {quoted(view.name.removeprefix(f'{home}.'))}")
+
+    # Which columns of a view count as nullable depends on strict mode. A view does not record it; it is the default.
+    query(connection, f"SET SESSION sql_mode = '{SQL_MODE},STRICT_TRANS_TABLES'")
+    views, refused = dependents_first(plan.schemas), []
+    # A view may use another one, of any schema: place-holders first.
+    for home, view in views:
+        create(home, view, view.before, missing)
+    for home, view in views:
+        try:
+            create(home, view, view.ddl, None)
+        except StepError:
+            refused.append((home, view))
+    # Some need the real view below them: a place-holder is not updatable, and all its columns are integers.
+    for home, view in reversed(refused):
+        create(home, view, view.ddl, missing)
 
 
 def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]]:
     """Return all views with their schemas, each before those that it names, as far as that is possible.
 
-    On a place-holder any view can be made; on a view whose definer is gone, the server makes none.
+    On a place-holder nearly any view can be made; on a view whose definer is gone, the server makes none.
     """
     views = {
         (schema.name, view.name.removeprefix(f"{schema.name}.")): view for schema in schemas for view in schema.views
@@ -160,7 +183,7 @@ def run_statements(
     taken = True
     for statement in todo:
         try:
-            query(connection, statement.sql)
+            _execute(connection, statement)
         except mysql.connector.Error as error:
             if isinstance(translate_error(error, "the primary", "root"), Temporary):
                 raise
@@ -176,6 +199,24 @@ def run_statements(
                 "repair what it needs on the cluster and run the restore again: it goes on here."
             ) from (None if secret else error)
     return taken
+
+
+def _execute(connection: Any, statement: Statement) -> None:
+    import mysql.connector
+    from mysql.connector import errorcode
+
+    try:
+        query(connection, without_version_comment(statement.sql))
+    except mysql.connector.Error as error:
+        if error.errno != errorcode.ER_BINLOG_UNSAFE_ROUTINE:
+            raise
+        query(connection, with_reads_sql_data(statement.sql))
+        log(
+            "function-declaration-changed",
+            function=statement.name,
+            declared="READS SQL DATA",
+            reason="log_bin_trust_function_creators is OFF; the function works as before",
+        )
 
 
 _KINDS = {"user": "account"}

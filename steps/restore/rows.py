@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
@@ -22,6 +21,7 @@ from steps.errors import StepError
 from steps.log import Progress, log
 from steps.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, quoted, session
 from steps.restore.chunk_stream import ChunkRows, DamagedChunk, RowBatches
+from steps.restore.load_warnings import is_from_expression
 from steps.restore.missing import MissingObjects
 from steps.restore.time_zones import with_known_time_zones
 
@@ -78,7 +78,7 @@ class Target:
                 " innodb_lock_wait_timeout=120, sql_require_primary_key=0, sql_generate_invisible_primary_key=0,"
                 " net_read_timeout=900, net_write_timeout=900,"
                 # What a server sets for all its clients must hide nothing that is in a restore's way.
-                f" {NO_CLIENT_LIMITS},"
+                f" {NO_CLIENT_LIMITS}, explicit_defaults_for_timestamp=ON, sql_quote_show_create=ON,"
                 # What the source bears, the target must take: tables as earlier releases or other settings let them be.
                 f" innodb_strict_mode=OFF, lc_messages='en_US', max_error_count={_MAX_WARNINGS}",
             )
@@ -281,9 +281,17 @@ def load_chunk(
         DamagedChunk: it is not what was written; what is not committed by then never is.
         StepError: rows did not go in as they were.
     """
+    # ALLOW_INVALID_DATES changes what expressions make of text, so tables with any get it only if their rows need it.
+    mode = "NO_AUTO_VALUE_ON_ZERO" if statement.computed else SQL_MODE
     while True:
+        query(connection, f"SET SESSION sql_mode = '{mode}'")
         try:
             return _load(connection, source, restore, chunk, statement, limit, advance)
+        except RowsRefused:
+            if mode == SQL_MODE:
+                raise
+            query(connection, "ROLLBACK")
+            mode = SQL_MODE
         except _TooLarge:
             limit = limit // 4
             log("transaction-size-reduced", file=chunk.file, bytes=limit)
@@ -351,7 +359,7 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
         cursor.close()
     if warned:
         shown = query(connection, "SHOW WARNINGS")
-        values = [row for row in shown if not _is_computed(str(row[2]), statement.computed)]
+        values = [row for row in shown if not is_from_expression(row[1], str(row[2]), statement.computed)]
         if len(values) < len(shown):
             if warned > len(shown):
                 query(connection, "ROLLBACK")
@@ -373,15 +381,6 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
         if said:
             raise RowsRefused(f"Rows of {file} do not go in as they are, and are not committed: {'; '.join(said[:5])}")
     return rows
-
-
-_COLUMN = re.compile(r" for (?:column|functional index) '(.*)' at row \d+$")
-
-
-def _is_computed(warning: str, computed: Collection[str]) -> bool:
-    """Tell whether a warning comes from an expression: it names a computed column, or none."""
-    named = _COLUMN.search(warning)
-    return bool(computed) and (named.group(1) in computed if named else warning.startswith("Truncated incorrect"))
 
 
 def _commit(connection: Any, limit: int) -> None:

@@ -11,7 +11,7 @@ from steps.dumps.ddl_reader import statements
 from steps.dumps.metadata import RestorePlan
 from steps.dumps.row_reader import SESSION_SQL
 from steps.mysql.connection import query
-from steps.restore.grants import object_of_grant
+from steps.restore.grants import object_of_grant, split_grant
 from steps.verify_backup.definitions import describe_difference, objects_of
 
 _HASH = re.compile(r" AS (0x[0-9A-F]+|'(?:[^'\\]|''|\\.)*')", re.IGNORECASE)
@@ -30,6 +30,7 @@ def compare_accounts(connection: Any, plan: RestorePlan, known: Iterable[str] = 
     accounts = [(str(user), str(host)) for user, host in rows if user not in set(known)]
     expected, there = _parts(plan.users), _parts(ddl_writer.users(connection, ddl_writer.Header("", ""), accounts))
     objects = {(schema.lower(), name.lower()) for schema, kind, name, _ in objects_of(plan) if kind != "schema"}
+    tables = {(table.meta.schema.lower(), table.meta.table.lower()): table.ddl for table in plan.tables}
     found = []
     for name in sorted(expected.keys() & there.keys()):
         (old, old_grants), (new, new_grants) = expected[name], there[name]
@@ -37,19 +38,23 @@ def compare_accounts(connection: Any, plan: RestorePlan, known: Iterable[str] = 
             found.append(f"account {name} {describe_difference(before, after)}")
         elif len({each for each in _HASH.findall(old + new) if each.startswith("0x")}) > 1:
             found.append(f"account {name} has another password than in the backup")
-        for grant in sorted(old_grants - new_grants):
+        for grant in sorted(old_grants.keys() - new_grants.keys()):
             # The server keeps grants on what was dropped, and takes none on it.
-            if (about := object_of_grant(grant)) is None or about in objects:
+            about, column = object_of_grant(grant), old_grants[grant].lower()
+            if about in tables and column and f"\n  {column} " not in tables[about].lower():
+                continue
+            if about is None or about in objects:
                 found.append(f"account {name} lacks “{grant}”")
-        found += [f"account {name} has “{grant}”, as it had not before" for grant in sorted(new_grants - old_grants)]
+        added = sorted(new_grants.keys() - old_grants.keys())
+        found += [f"account {name} has “{grant}”, as it had not before" for grant in added]
     return found
 
 
-def _parts(text: str) -> dict[str, tuple[str, set[str]]]:
-    """Return how each account of a file of accounts is created, and its grants and default roles."""
-    found: dict[str, tuple[str, set[str]]] = {}
+def _parts(text: str) -> dict[str, tuple[str, dict[str, str]]]:
+    """Return how each account of a file of accounts is created, and its grants as `split_grant` returns them."""
+    found: dict[str, tuple[str, dict[str, str]]] = {}
     for statement in statements(text):
-        created, grants = found.setdefault(statement.name, ("", set()))
+        created, grants = found.setdefault(statement.name, ("", {}))
         sql = " ".join(statement.sql.split())
-        found[statement.name] = (sql, grants) if statement.kind == "user" else (created, grants | {sql})
+        found[statement.name] = (sql, grants) if statement.kind == "user" else (created, grants | split_grant(sql))
     return found

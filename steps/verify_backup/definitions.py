@@ -12,6 +12,7 @@ from steps.dumps.ddl_reader import Statement, statements
 from steps.dumps.metadata import RestorePlan, SchemaPlan
 from steps.dumps.row_reader import SESSION_SQL
 from steps.mysql.connection import query, quoted, refuses_statement, unquoted
+from steps.restore.adapt_program import with_reads_sql_data
 from steps.restore.adapt_table import without_place
 
 SHOWN = 100
@@ -21,7 +22,7 @@ _HEADER = ddl_writer.Header("", "")
 _MARKS = re.compile(r"/\*!\d*|\*/|\bIF NOT EXISTS\b")
 _CREATE = re.compile(r"CREATE\b", re.IGNORECASE)
 _CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
-_KEPT_SETTING = re.compile(r"SET (?:sql_mode|time_zone|collation_connection) *= *[^@ ]", re.IGNORECASE)
+_KEPT_SETTING = re.compile(r"SET (?:sql_mode|time_zone|collation_connection) *= *[^@ ]|ALTER DATABASE ", re.IGNORECASE)
 _OWN_KEY = re.compile(r"^  (?:`my_row_key` |PRIMARY KEY \(`my_row_key`\)).*\n", re.MULTILINE)
 _COUNTER = re.compile(r"^(\).*?) AUTO_INCREMENT=\d+", re.MULTILINE)
 _CHARACTERS = re.compile(r" CHARACTER SET (\w+)(?: COLLATE (\w+))?")
@@ -47,6 +48,10 @@ def compare_definitions(connection: Any, plan: RestorePlan) -> dict[str, list[st
         title = quoted(schema) + (f".{quoted(name)}" if kind != "schema" else "")
         shown = _shown(connection, schema, kind, name, invisible_key=f"{schema}.{name}" not in keyless)
         expected, there = _plain(kind, made, collations), _plain(kind, shown, collations)
+        if kind == "function" and expected != there:
+            redeclared = [Statement(with_reads_sql_data(each.sql)) for each in made]
+            if _plain(kind, redeclared, collations) == there:
+                continue
         if there and expected != there:
             plural = {"function": "routines", "procedure": "routines", "library": "libraries"}.get(kind, f"{kind}s")
             found.setdefault(plural, []).append(f"{kind} {title} {describe_difference(expected, there)}")

@@ -1,0 +1,27 @@
+"""Changes to the statements of stored programs, without which a server would refuse them."""
+
+from __future__ import annotations
+
+import re
+
+from steps.dumps.ddl_reader import blank_quoted
+
+_VERSION_COMMENT = re.compile(r"/\*!\d{5} (CREATE DEFINER=.*)\*/", re.DOTALL)
+_DATA_ACCESS = re.compile(r"\) RETURNS [^\n]*\n((?:    MODIFIES SQL DATA\n)?)")
+
+
+def without_version_comment(sql: str) -> str:
+    """Unwrap a trigger or event: a body that ends with a line comment or a semicolon would leave the wrapper open."""
+    wrapped = _VERSION_COMMENT.fullmatch(sql)
+    return wrapped.group(1) if wrapped else sql
+
+
+def with_reads_sql_data(sql: str) -> str:
+    """Declare READS SQL DATA in a CREATE FUNCTION statement that has CONTAINS SQL or MODIFIES SQL DATA.
+
+    Without log_bin_trust_function_creators, a server refuses those two unless the function is DETERMINISTIC. Turning
+    that on for the restore would stop any member that later replays the statement without it. The declaration is only
+    advisory: it does not limit what the function does, and a group replicates rows.
+    """
+    found = _DATA_ACCESS.search(blank_quoted(sql))
+    return f"{sql[: found.start(1)]}    READS SQL DATA\n{sql[found.end(1) :]}" if found else sql
