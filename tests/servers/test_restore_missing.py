@@ -203,6 +203,32 @@ def test_a_value_that_is_cut_is_found_among_warnings_of_expressions(
     assert done.missing_objects == "rows shop.product"
 
 
+@pytest.mark.parametrize(("old", "new"), [("`id` > 0", "`id` > 1"), ("KEY `n`", "UNIQUE KEY `n`")])
+def test_a_skipped_row_is_no_warning_of_an_expression(
+    connection: Any, bucket: Bucket, tmp_path: Path, old: str, new: str
+) -> None:
+    made = (
+        "CREATE SCHEMA shop",
+        "CREATE TABLE shop.t (id INT PRIMARY KEY CHECK (id > 0), n INT, KEY (n))",
+        "INSERT INTO shop.t VALUES (1, 1), (2, 1)",
+    )
+    source = edited(backed_up(connection, bucket, made), tmp_path, "shop@t.sql", old, new)
+    assert restored(source).missing_objects == "rows shop.t"
+
+
+def test_a_trigger_of_a_single_table_leaves_the_schema_s_collation(connection: Any, bucket: Bucket) -> None:
+    made = (
+        "CREATE SCHEMA shop COLLATE latin1_bin",
+        "CREATE TABLE shop.t (id INT PRIMARY KEY)",
+        "CREATE TRIGGER shop.noted BEFORE INSERT ON shop.t FOR EACH ROW SET @a = 1",
+        "ALTER SCHEMA shop COLLATE ascii_bin",
+    )
+    source = backed_up(connection, bucket, made)
+    query(connection, "CREATE SCHEMA shop COLLATE utf8mb4_bin")
+    restore_from(source, Target(ADDRESS, ROOT), name="b", only=[], tables=[("shop", "t")])
+    assert "utf8mb4_bin" in query(connection, "SHOW CREATE SCHEMA shop")[0][1]
+
+
 def test_tables_without_a_key_come_back(connection: Any, bucket: Bucket) -> None:
     made = (
         "CREATE SCHEMA lib",

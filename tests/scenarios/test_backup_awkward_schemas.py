@@ -1,0 +1,92 @@
+"""Every case of tests/data/awkward-schemas in one cluster, through backup, restore and verify-backup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import mysql.connector
+import pytest
+from platform_run import Platform
+from server_state import differences, read_state
+
+pytestmark = pytest.mark.soak
+
+CASES = Path(__file__).parents[1] / "data" / "awkward-schemas"
+TARGET_LIMITS = CASES / "global-limits.sql"
+SOURCE, COPY = "awkward", "awkward-copy"
+LONG_QUERY = "SELECT SLEEP(900) FROM shop.orders WHERE id = 1"
+
+
+def login(platform: Platform, cluster: str) -> dict[str, Any]:
+    (pod,) = platform.kube.servers(cluster)
+    secret = platform.kube.secret(platform.kube.cluster(cluster)["spec"]["secretName"])
+    return {"host": pod["status"]["podIP"], "user": secret["rootUser"], "password": secret["rootPassword"]}
+
+
+def run_script(server: dict[str, Any], script: str) -> list[Any]:
+    """Run statements in a new session, and return the rows of the last."""
+    sql = "\n".join(line for line in script.splitlines() if not line.startswith("--"))
+    with mysql.connector.connect(**server, autocommit=True) as connection, connection.cursor() as cursor:
+        cursor.execute(sql)
+        return [rows for _, rows in cursor.fetchsets()][-1]
+
+
+@pytest.fixture(scope="module")
+def source(platform: Platform) -> Iterator[dict[str, Any]]:
+    try:
+        platform.succeeds("deploy-cluster", cluster=SOURCE, servers=1, routers=0)
+        server = login(platform, SOURCE)
+        for case in sorted(set(CASES.glob("*.sql")) - {TARGET_LIMITS}):
+            run_script(server, case.read_text())
+        yield server
+    finally:
+        for cluster in (SOURCE, COPY):
+            if platform.kube.find("innodbclusters", cluster):
+                platform.kube.delete("innodbclusters", cluster)
+
+
+@pytest.fixture(scope="module")
+def backup(platform: Platform, source: dict[str, Any]) -> str:
+    """A backup that was made while a long query ran."""
+    with ThreadPoolExecutor(1) as pool:
+        long_query = pool.submit(run_script, source, LONG_QUERY)
+        try:
+            done = platform.succeeds("backup", cluster=SOURCE, exclude="store_logs.*")
+            assert run_script(source, "SET lock_wait_timeout = 30; SELECT COUNT(*) FROM shop.orders") == [(2,)]
+            assert not long_query.done(), "the backup neither waits for the query nor kills it"
+        finally:
+            running = f"SELECT id FROM performance_schema.processlist WHERE info = '{LONG_QUERY}'"
+            for (thread,) in run_script(source, running):
+                run_script(source, f"KILL {thread}")
+    return done.outputs["backup"]
+
+
+def assert_restored(platform: Platform, source: dict[str, Any], outputs: dict[str, str]) -> None:
+    assert (outputs["verdict"], outputs["missing-objects"]) == ("complete", "")
+    expected = {key: row for key, row in read_state(**source).items() if key[1:3] != ("store_logs", "audit")}
+    assert {"rows", "histograms", "libraries", "referential_constraints", "user"} <= {key[0] for key in expected}
+    assert differences(expected, read_state(**login(platform, COPY))) == [
+        "missing: tables_priv reports_app % reports report",  # dropped
+        "missing: tables_priv store_app % store_logs audit",  # excluded
+    ]
+
+
+def test_a_restored_cluster_equals_its_source(platform: Platform, source: dict[str, Any], backup: str) -> None:
+    settings = "max_execution_time=20;default_time_zone=-08:00"
+    done = platform.succeeds(
+        "restore", cluster=COPY, backup=backup, create="true", servers=1, routers=0, mycnf=settings
+    )
+    assert_restored(platform, source, done.outputs)
+    # sql_safe_updates is no startup option, so only a running cluster can have all the limits.
+    run_script(login(platform, COPY), TARGET_LIMITS.read_text())
+    done = platform.succeeds("restore", cluster=COPY, backup=backup, replace="true")
+    drops = "".join(f"; DROP SCHEMA {schema}" for schema in done.outputs["aside"].split(","))
+    run_script(login(platform, COPY), f"SET foreign_key_checks = OFF{drops}")
+    assert_restored(platform, source, done.outputs)
+
+
+def test_verify_backup_passes(platform: Platform, backup: str) -> None:
+    assert platform.succeeds("verify-backup", cluster=SOURCE, backup=backup).outputs["verdict"] == "PASS"

@@ -1,0 +1,153 @@
+"""Random schemas and accounts come back from a backup as they were, and verify-backup's comparison agrees.
+
+Each run has a new seed, which a failure prints. ``TIPHYS_SEED`` repeats it; ``TIPHYS_ROUNDS`` runs more rounds.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+import pytest
+from backup_server import alone, test_address, versity_bucket, wait_for_a_free_name
+from mysql_group import MEMBER, ROOT, Server
+from random_schemas import RandomSchema
+from server_state import SYSTEM_SCHEMAS, SYSTEM_USERS, as_restored, differences, quote, read_state
+
+from steps.backup.step import back_up
+from steps.dumps.layout import backup_prefix
+from steps.dumps.metadata import read_plan
+from steps.dumps.server_schema import Selection
+from steps.dumps.source import S3Source
+from steps.mysql.connection import query, session
+from steps.restore.load import restore_from
+from steps.restore.rows import Target
+from steps.s3.bucket import Bucket
+from steps.verify_backup.accounts import compare_accounts
+from steps.verify_backup.definitions import compare_definitions
+
+SEED = int(os.environ.get("TIPHYS_SEED") or random.randrange(10**9))
+ROUNDS = int(os.environ.get("TIPHYS_ROUNDS", "5"))
+SCHEMAS_PER_ROUND = 6
+TARGET_SETTINGS = (
+    "sql_safe_updates = ON",
+    "max_execution_time = 1",
+    "sql_select_limit = 1",
+    "max_join_size = 1",
+    "time_zone = '-03:00'",
+    "sql_mode = 'ANSI,TRADITIONAL,NO_BACKSLASH_ESCAPES'",
+    "autocommit = OFF",
+    "sql_require_primary_key = ON",
+    "sql_generate_invisible_primary_key = ON",
+    "explicit_defaults_for_timestamp = OFF",
+    "sql_quote_show_create = OFF",
+    "lc_messages = 'de_DE'",
+)
+
+
+@pytest.fixture(scope="module")
+def bucket(versitygw: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bucket]:
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(88, 61)) as made:
+        yield made
+
+
+@pytest.fixture
+def admin(server: Server) -> Iterator[Any]:
+    with session(MEMBER, 3306, ROOT, read_timeout=120) as connection:
+        yield connection
+        clear(connection)
+
+
+def clear(admin: Any) -> None:
+    query(admin, "SET foreign_key_checks = OFF")
+    schemas = f"SELECT schema_name FROM information_schema.schemata WHERE schema_name NOT IN ({SYSTEM_SCHEMAS})"
+    for (schema,) in [*query(admin, schemas), ("tiphys",)]:
+        query(admin, f"DROP SCHEMA IF EXISTS {quote(schema)}")
+    for user, host in query(admin, f"SELECT user, host FROM mysql.user WHERE user NOT REGEXP {SYSTEM_USERS}"):
+        query(admin, f"DROP USER {quote(user)}@{quote(host)}")
+    for (space,) in query(admin, "SELECT name FROM information_schema.innodb_tablespaces WHERE name LIKE 'space %'"):
+        query(admin, f"DROP TABLESPACE {quote(space)}")
+    query(admin, "RESET PERSIST IF EXISTS partial_revokes")
+    for setting in (*TARGET_SETTINGS, "partial_revokes", "log_bin_trust_function_creators"):
+        query(admin, f"SET GLOBAL {setting.split()[0]} = DEFAULT")
+
+
+def round_trip(admin: Any, bucket: Bucket, statements: Iterable[str], settings: Sequence[str] = ()) -> None:
+    """Run statements, back up, restore into the emptied server under other global settings, and compare."""
+    query(admin, "SET GLOBAL partial_revokes = ON, GLOBAL log_bin_trust_function_creators = ON")
+    with session(MEMBER, 3306, ROOT, read_timeout=120) as connection:
+        for statement in statements:
+            print(f"{statement:.500};")
+            query(connection, statement)
+    before = read_state(MEMBER, ROOT.user, ROOT.password)
+    # The server keeps grants on dropped tables and columns, but accepts no new ones.
+    expected = {key: value for key, value in as_restored(before).items() if key[-1] != "dropped"}
+    wait_for_a_free_name()
+    backup, _ = back_up(alone(MEMBER), ROOT, bucket, "tiphys", Selection(exclude_users=("root", "repl")), parallel=2)
+    clear(admin)
+    for setting in settings:
+        query(admin, f"SET GLOBAL {setting}")
+    source = S3Source(bucket, backup_prefix(backup.name))
+    restore_from(source, Target(MEMBER, ROOT), name=backup.name, only=[], parallel=2)
+    problems = [f"not restored: {row}" for row in query(admin, "SELECT kind, name, reason FROM tiphys.restore_missing")]
+    problems += differences(expected, read_state(MEMBER, ROOT.user, ROOT.password))
+    with session(MEMBER, 3306, ROOT, read_timeout=120) as connection:
+        plan = read_plan(source)
+        for found in (*compare_definitions(connection, plan).values(), compare_accounts(connection, plan, [ROOT.user])):
+            problems += [f"verify-backup: {each}" for each in found]
+    assert not problems, "\n".join(problems)
+
+
+FOUND_BY_CHANCE = (
+    "CREATE SCHEMA my_shop COLLATE latin1_swedish_ci",
+    "USE my_shop",
+    "SET sql_mode = ''",
+    # Expressions that warn, or whose result depends on ALLOW_INVALID_DATES.
+    "CREATE TABLE t (id INT PRIMARY KEY, v CHAR(10), y INT AS (YEAR(v)) STORED, ip BIGINT AS (INET_ATON(v)))",
+    "INSERT INTO t (id, v) VALUES (1, '2026-02-31')",
+    "CREATE TABLE checked (v CHAR(1) PRIMARY KEY, CHECK (CAST(v AS DECIMAL) >= 0))",
+    "INSERT INTO checked VALUES ('x')",
+    "CREATE TABLE keyed (id INT PRIMARY KEY, at TIMESTAMP NOT NULL, dropped INT, KEY (id, (LN(id))))",
+    "INSERT INTO keyed VALUES (0, '2026-03-02', 1)",
+    "SET sql_mode = 'ALLOW_INVALID_DATES,NO_BACKSLASH_ESCAPES'",
+    "CREATE TABLE invalid (day DATE PRIMARY KEY, y INT AS (YEAR(day)) STORED)",
+    "INSERT INTO invalid (day) VALUES ('2026-02-31')",
+    "CREATE PROCEDURE p(v TEXT) COMMENT 'a\\b\nc' BEGIN -- ;;\n DO 1; END",
+    "CREATE FUNCTION undeclared() RETURNS INT RETURN 1",
+    "CREATE FUNCTION writes() RETURNS INT MODIFIES SQL DATA BEGIN DELETE FROM t; RETURN ROW_COUNT(); END",
+    "CREATE TRIGGER commented BEFORE INSERT ON t FOR EACH ROW SET @a = 1 -- last",
+    "CREATE EVENT commented ON SCHEDULE AT '2037-01-01' DO SET @a = 1 # last",
+    "ALTER SCHEMA my_shop COLLATE utf8mb4_bin",
+    "SET sql_mode = DEFAULT",
+    "CREATE TABLE texts (id INT PRIMARY KEY, a TEXT DEFAULT (CONCAT('ü漢', 'it''s')) CHECK (a <> 'ü'),"
+    " b TEXT AS (CONCAT('ü漢😀', id)) STORED)",
+    "INSERT INTO texts (id) VALUES (1)",
+    "CREATE VIEW below AS SELECT id, CONCAT(id, 'x') AS label FROM texts",
+    "CREATE VIEW above AS SELECT id FROM below WITH CHECK OPTION",
+    "SET collation_connection = latin1_swedish_ci",
+    "CREATE TABLE latin (id INT PRIMARY KEY, b TEXT AS (CONCAT('ü''s', id)) STORED)",
+    "INSERT INTO latin (id) VALUES (1)",
+    "CREATE USER app",
+    "GRANT INSERT ON my_shop.* TO app",
+    "GRANT DELETE, SELECT (id, dropped) ON keyed TO app WITH GRANT OPTION",
+    "ALTER TABLE keyed DROP dropped",
+)
+
+
+def test_what_random_schemas_once_lost_comes_back(admin: Any, bucket: Bucket) -> None:
+    round_trip(admin, bucket, FOUND_BY_CHANCE, TARGET_SETTINGS)
+    assert query(admin, "SELECT my_shop.writes()") == [(1,)]
+    assert query(admin, "SELECT @@partial_revokes") == [(1,)], "or the grant on my_shop would match myXshop"
+    assert query(admin, "SHOW COLUMNS FROM my_shop.below LIKE 'label'")[0][2] == "YES", "nullable, as in strict mode"
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("number", range(ROUNDS))
+def test_random_schemas_come_back(admin: Any, bucket: Bucket, number: int) -> None:
+    chance = random.Random(SEED + number)
+    settings = chance.sample(TARGET_SETTINGS, 4)
+    print(f"TIPHYS_SEED={SEED + number} TIPHYS_ROUNDS=1", settings)
+    statements = [sql for each in range(SCHEMAS_PER_ROUND) for sql in RandomSchema(chance, each).statements()]
+    round_trip(admin, bucket, statements, settings)
