@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from steps.backup.operator_files import bytes_written, is_finished, remove_files
 from steps.dumps.mysqlbackup import PLURAL, MySQLBackupStatus
@@ -36,7 +36,7 @@ class Timeouts:
     """
 
     start: float = 300.0
-    again: float = 60.0
+    again: float = field(default=60.0, kw_only=True)
     stall: float = 900.0
     look: float = 1.0
     progress: float = 5.0

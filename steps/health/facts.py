@@ -80,7 +80,7 @@ class Facts:
     keyless: Sequence[str] | None = None
     errant: Mapping[str, str] | None = None
     pods: Sequence[str] = ()
-    abandoned_pods: Mapping[str, str] = field(default_factory=dict)
+    abandoned_pods: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     restores: Sequence[OpenRestore] = ()
     each_router: Mapping[str, Route] = field(default_factory=dict)
     pending: PendingWork = field(default_factory=PendingWork)

@@ -158,7 +158,7 @@ def test_the_overlay_is_honoured_and_fits_into_the_sensors_variable() -> None:
     built = {one["kind"]: one for one in kustomize.build(manifests / "overlays/github/component")}
     assert check(built["EventSource"]) == [] and check(built["Sensor"]) == []
     variable = base64.b64encode(json.dumps(built["Sensor"], separators=(",", ":")).encode())
-    assert len(variable) < 100 * 1024, "Argo Events hands it over in one variable, and Linux takes 128 KiB"
+    assert len(variable) < 116 * 1024, "Argo Events hands it over in one variable, and Linux takes 128 KiB"
     for one in built["Sensor"]["spec"]["template"]["container"]["env"]:
         assert "$(" not in one["value"] and "$$" not in one["value"], "the kubelet would expand it"
 

@@ -33,7 +33,8 @@ def render(only_check: bool, out: Path) -> None:
     if only_check:
         problems += rendering.differences()
     else:
-        written = rendering.write()
+        if written := rendering.write():  # the page of rights is made from the overlays on disk
+            written = sorted({*written, *Rendering.of_project(rendering.base).write()})
         click.echo(f"{len(rendering.files)} files in {rendering.base}: {len(written)} changed")
         for name in written:
             click.echo(f"  {name}")

@@ -109,11 +109,11 @@ class Member:
     address: str = ""
     configured: bool = False
     running: bool = False
-    ready: bool = False
-    restarts: int = 0
+    ready: bool = field(default=False, kw_only=True)
+    restarts: int = field(default=0, kw_only=True)
     deleting: float | None = None
     guarded: bool = False
-    held: bool = False
+    held: bool = field(default=False, kw_only=True)
     view: View | None = None
 
 
