@@ -2,11 +2,12 @@
 
 import asyncio
 import functools
+import gc
 import inspect
 import os
 import signal
-from collections.abc import Awaitable, Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from types import FrameType
@@ -36,39 +37,57 @@ BUILD_SECONDS = 250.0
 MARK = "TIPHYS_TESTS"
 """Environment variable by which what a test started is found, whatever became of the test."""
 
-_asked_to_end: list[str] = []
-_building: dict[str, Future[Path]] = {}
+
+def pytest_configure(config: pytest.Config) -> None:
+    for name in ("TIPHYS_HOME", "KUBECONFIG"):  # of a person who works with a platform of theirs
+        os.environ.pop(name, None)
+    if not hasattr(config, "workerinput"):
+        os.environ[MARK] = str(os.getpid())
+        config.pluginmanager.register(WholeRun())
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
     """End at SIGTERM as at Ctrl-C, so that fixtures stop what they started."""
 
     def interrupt(_number: int, _frame: FrameType | None) -> None:
-        _asked_to_end.append(os.environ.get("PYTEST_CURRENT_TEST", "no test"))
         session.shouldstop = "SIGTERM"  # a test that swallows the interrupt is the last one
         signal.raise_signal(signal.SIGINT)
 
     signal.signal(signal.SIGTERM, interrupt)
-    os.environ[MARK] = str(os.getpid())
-    for name in ("TIPHYS_HOME", "KUBECONFIG"):  # of a person who works with a platform of theirs
-        os.environ.pop(name, None)
 
 
-@pytest.hookimpl(trylast=True)
-def pytest_sessionfinish(session: pytest.Session) -> None:
-    """End what fixtures left behind, and fail for it: the next run would meet it."""
-    for test in _asked_to_end:
-        print(f"\nSIGTERM came while this ran: {test}")
-    left = _started_by(session)
-    for pid in left:
-        with suppress(ProcessLookupError):
-            os.kill(pid, signal.SIGKILL)
-    if left:
-        told = ", ".join(f"{pid} ({words})" for pid, words in left.items())
-        print(f"\nTests left processes behind, which are killed now: {told}")
-        building = any(not future.done() for future in _building.values())
-        if session.exitstatus == pytest.ExitCode.OK and not building:
-            session.exitstatus = pytest.ExitCode.TESTS_FAILED
+class WholeRun:
+    """Hooks for the main process only: it gets the reports of all workers, and ignores their exit codes."""
+
+    def __init__(self) -> None:
+        self.running: set[str] = set()
+
+    def pytest_runtest_logstart(self, nodeid: str) -> None:
+        self.running.add(nodeid)
+
+    def pytest_runtest_logfinish(self, nodeid: str) -> None:
+        self.running.discard(nodeid)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Note each test that gets another try where `make ci` counts them over all its runs of pytest."""
+        if report.outcome == "rerun" and (noted := os.environ.get("TIPHYS_RERUNS")):
+            with Path(noted).open("a") as file:
+                file.write(f"{report.nodeid}\n")
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        """End what fixtures left behind, and fail for it: the next run would meet it."""
+        for test in sorted(self.running):
+            print(f"\nInterrupted while this ran: {test}")
+        left = _started_by(session)
+        for pid in left:
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        if left:
+            told = ", ".join(f"{pid} ({words})" for pid, words in left.items())
+            print(f"\nTests left processes behind, which are killed now: {told}")
+            if session.exitstatus == pytest.ExitCode.OK:
+                session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
 
 def _started_by(session: pytest.Session) -> dict[int, str]:
@@ -82,13 +101,6 @@ def _started_by(session: pytest.Session) -> dict[int, str]:
             if int(place.name) != os.getpid() and any(f"\0{mark}" in environment for mark in marks):
                 found[int(place.name)] = (place / "cmdline").read_text(errors="replace").replace("\0", " ")[:100]
     return found
-
-
-def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Note each test that gets another try where `make ci` counts them over all its runs of pytest."""
-    if report.outcome == "rerun" and (noted := os.environ.get("TIPHYS_RERUNS")):  # type: ignore[comparison-overlap]
-        with Path(noted).open("a") as file:
-            file.write(f"{report.nodeid}\n")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -111,28 +123,23 @@ def _bounded(test: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[No
     return run
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Leave the modules that need versitygw to the end while it has to be built."""
-    if programs.find_versitygw() is None:
-        needing = {item.path for item in items if "versitygw" in getattr(item, "fixturenames", ())}
-        items.sort(key=lambda item: item.path in needing)
-
-
-def pytest_collection_finish(session: pytest.Session) -> None:
-    """Start the build while other tests run, if a test that needs it is among them."""
-    wanted = any("versitygw" in getattr(item, "fixturenames", ()) for item in session.items)
-    if wanted and not session.config.option.collectonly and programs.find_versitygw() is None:
-        worker = ThreadPoolExecutor(1, thread_name_prefix="versitygw-build")
-        _building["versitygw"] = worker.submit(lambda: asyncio.run(build.build()))
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Iterator[None]:
+    """Keep the garbage collector from scanning the imported modules again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.fixture(scope="session")
 def versitygw() -> None:
-    """Wait until versitygw is there; skip with the reason where it can be neither found nor built."""
-    if building := _building.get("versitygw"):
+    """Build versitygw unless `make programs` or another worker has; skip where that fails."""
+    if programs.find_versitygw() is None:
         try:
-            building.result(BUILD_SECONDS)
+            with ThreadPoolExecutor(1) as thread:  # leaves the main thread's event loop alone
+                thread.submit(asyncio.run, build.build(BUILD_SECONDS)).result()
         except build.BuildFailed as error:
             pytest.skip(f"versitygw cannot be built here: {error}")
-        except TimeoutError:
-            pytest.skip(f"versitygw is not built after {BUILD_SECONDS:.0f} s of waiting")

@@ -17,6 +17,7 @@ import boto3
 import botocore.exceptions
 from botocore.config import Config
 from mysql_group import ROOT, SETTINGS, Server, free_ports
+from platform_help import own_subnet
 
 from steps.mysql.connection import query, session
 from steps.mysql.topology import Member, Topology
@@ -35,7 +36,7 @@ innodb_buffer_pool_size=64M
 
 def test_address(network: int, last: int) -> str:
     """Return an address of this test process's own."""
-    return f"127.{network}.{os.getpid() % 250 + 1}.{last}"
+    return f"{own_subnet(network)}.{last}"
 
 
 test_address.__test__ = False  # type: ignore[attr-defined]
@@ -55,7 +56,7 @@ def lone_server(folder: Path, address: str) -> Iterator[Server]:
         server.prepare()
         yield server
     finally:
-        server.stop()
+        server.discard()
 
 
 @contextmanager
@@ -84,7 +85,7 @@ def versity_bucket(folder: Path, address: str) -> Iterator[Bucket]:
         yield made
         made.close()
     finally:
-        process.terminate()
+        process.kill()
         process.wait()
 
 

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from platform_help import free_ports
+from platform_help import free_ports, own_subnet
 
 from steps.mysql.connection import Credentials, close, connect, query
 from tiphys.local.innodbcluster.metadata import SCHEMA, schema_statements
@@ -21,10 +21,10 @@ ROOT = Credentials("root", "only-for-tests")
 REPLICATION = Credentials("repl", "only-for-tests-too")
 GROUP = "8a94f357-aab4-11df-86ab-c80aa9420000"
 
-MEMBER = f"127.98.{os.getpid() % 250 + 1}.1"
+MEMBER = f"{own_subnet(98)}.1"
 """Where the fixture `server` of tests/servers listens: an address of this test process's own."""
 
-THREE = [f"127.98.{os.getpid() % 250 + 1}.{number}" for number in (11, 12, 13)]
+THREE = [f"{own_subnet(98)}.{number}" for number in (11, 12, 13)]
 """Where the servers of the fixture `group` of tests/servers listen; the first one leads."""
 
 SETTINGS = """
@@ -139,6 +139,11 @@ class Server:
             self.process.kill()
             self.process.wait(60)
 
+    def discard(self) -> None:
+        """Kill the server and remove its data; an orderly shutdown takes six seconds."""
+        self.kill()
+        shutil.rmtree(self.folder / "data", ignore_errors=True)
+
     def stop(self) -> None:
         if self.process is not None and self.process.poll() is None:
             self.process.terminate()
@@ -169,8 +174,7 @@ def mysql_group(folder: Path, addresses: list[str]) -> Iterator[list[Server]]:
         yield servers
     finally:
         for server in servers:
-            server.kill()  # nobody reads their data any more, and an orderly end takes six seconds
-            shutil.rmtree(server.folder / "data", ignore_errors=True)
+            server.discard()
 
 
 def register(servers: list[Server]) -> None:

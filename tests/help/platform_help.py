@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import random
 import signal
@@ -14,6 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from tiphys.local.platform.free_addresses import is_free
 from tiphys.local.platform.supervisor import part_environment
 from tiphys.local.process.processes import end, of_platform
 from tiphys.local.process.settings import Settings
@@ -21,8 +23,9 @@ from tiphys.local.process.settings import Settings
 PATIENCE = 60.0
 """Seconds; long, because CI runs scenarios and builds beside these tests. Nothing that works waits so long."""
 
+NETWORKS = range(100, 250)
 HELD = 12
-"""Networks and ports that a process keeps for itself after it took them: the newest."""
+"""Networks that a process keeps for itself after it took them: the newest."""
 
 _held: deque[int] = deque()
 
@@ -34,34 +37,44 @@ def program_on_path(folder: Path, name: str, says: str) -> None:
     (folder / name).chmod(0o755)
 
 
-def is_ours(what: str) -> bool:
-    """Keep a network or a port for this process, unless another that runs tests has it: both halves take from one lot.
+def is_ours(what: str, *, until_exit: bool = False) -> bool:
+    """Reserve a name for this process, unless another test process on this machine has it.
 
-    Seconds pass before whoever is to have it listens there, and after it was killed to be started again.
+    Trying to bind an address is not enough: a server takes seconds to listen, and tests restart servers.
     """
     with socket.socket(socket.AF_UNIX) as mark:
         try:
             mark.bind(f"\0tiphys-tests-{what}")  # in no folder: it goes when this process does
         except OSError:
             return False
-        _held.append(mark.detach())
+        descriptor = mark.detach()
+    if not until_exit:
+        _held.append(descriptor)
     if len(_held) > HELD:
         os.close(_held.popleft())
     return True
 
 
+def own_subnet(network: int) -> str:
+    """Return `127.NETWORK.N`, with an N that no other test process has."""
+    assert network < NETWORKS.start, f"networks from {NETWORKS.start} on belong to the platforms that tests start"
+    return f"127.{network}.{_subnet_number()}"
+
+
+@functools.cache
+def _subnet_number() -> int:
+    # A person's own platform may be on the same network: its nodes count from 1, and its Services are at 200.
+    for number in random.sample(range(20, 190), 170):
+        if is_ours(f"subnet-{number}", until_exit=True):
+            return number
+    raise AssertionError("no subnet is free")
+
+
 def free_network() -> int:
-    """Return a network number whose fixed addresses nobody has; scenarios, run beside these tests, take 200 and up."""
-    for number in random.sample(range(100, 200), 100):
-        if not is_ours(f"network-{number}"):
-            continue
-        try:
-            for host, port in ((f"127.{number}.0.1", 6443), (f"127.{number}.0.2", 7070)):
-                with socket.socket() as trial:
-                    trial.bind((host, port))
-        except OSError:
-            continue
-        return number
+    """Reserve a network number on which no platform runs."""
+    for number in random.sample(NETWORKS, len(NETWORKS)):
+        if is_ours(f"network-{number}") and is_free(f"127.{number}.0.1", 6443) and is_free(f"127.{number}.0.2", 7070):
+            return number
     raise AssertionError("no network number is free")
 
 
@@ -77,13 +90,8 @@ def free_ports(count: int) -> list[int]:
     """
     found = []
     for port in random.sample(range(10_000, 13_000), 100):
-        if not is_ours(f"port-{port}"):
-            continue
-        try:
-            with socket.create_server(("127.0.0.1", port)):
-                found.append(port)
-        except OSError:
-            continue
+        if is_ours(f"port-{port}", until_exit=True) and is_free("127.0.0.1", port):
+            found.append(port)
         if len(found) == count:
             return found
     raise AssertionError(f"fewer than {count} ports are free")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import time
 from collections.abc import Iterator
@@ -11,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from botocore.exceptions import BotoCoreError, ClientError
+from platform_help import own_subnet
 
 from steps.s3.bucket import Bucket
 from tiphys.local.process.settings import Settings
@@ -34,7 +34,7 @@ def own_s3(folder: Path, network: int) -> Iterator[tuple[Bucket, Credentials]]:
     """Run a versitygw over `folder`; yield its bucket and the keys."""
     program = programs.find_versitygw()
     assert program is not None
-    settings = OwnSettings(folder, network=network, host=f"127.{network}.{os.getpid() % 250 + 1}.2")
+    settings = OwnSettings(folder, network=network, host=f"{own_subnet(network)}.2")
     credentials = load_or_make(settings)
     process = subprocess.Popen(
         programs.command(program, settings),
@@ -55,5 +55,5 @@ def own_s3(folder: Path, network: int) -> Iterator[tuple[Bucket, Credentials]]:
         yield Bucket(client, credentials.bucket), credentials
         client.close()
     finally:
-        process.terminate()
+        process.kill()
         process.wait(60)

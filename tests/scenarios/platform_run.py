@@ -5,10 +5,8 @@ from __future__ import annotations
 import functools
 import json
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -18,6 +16,7 @@ from typing import Any
 
 from kubernetes import config
 from kubernetes.client.configuration import Configuration
+from platform_help import free_network, free_port
 
 from steps.kube.client import Kube
 from steps.kube.connection import Connection
@@ -147,7 +146,7 @@ def stop(platform: Platform) -> list[int]:
     """Stop a platform, remove its folder, and return the processes that it left behind."""
     if "kube" in vars(platform):
         platform.kube.close()
-    platform.tiphys("down")
+    platform.tiphys("down", "--purge")
     left = platform.leftovers()
     shutil.rmtree(platform.home.parent, ignore_errors=True)
     return left
@@ -159,27 +158,3 @@ def kill_server(pid_file: str) -> None:
     words = Path(f"/proc/{pid}/cmdline").read_bytes() if pid > 1 else b""
     assert b"mysqld" in words, f"{pid_file} names process {pid}, which is no mysqld: {words!r}"
     os.kill(pid, signal.SIGKILL)
-
-
-def free_network() -> int:
-    """Return a network number on which no platform runs; the unit tests, run beside these, take 100 to 199."""
-    for number in random.sample(range(200, 250), 50):
-        try:
-            for host, port in ((f"127.{number}.0.1", 6443), (f"127.{number}.0.2", 7070)):
-                with socket.socket() as trial:
-                    trial.bind((host, port))
-        except OSError:
-            continue
-        return number
-    raise AssertionError("no network number is free")
-
-
-def free_port() -> int:
-    """Return a TCP port on 127.0.0.1 that nobody has; the unit tests, run beside these, take 10000 to 12999."""
-    for port in random.sample(range(13_000, 14_000), 50):
-        try:
-            with socket.create_server(("127.0.0.1", port)):
-                return port
-        except OSError:
-            continue
-    raise AssertionError("no port is free")

@@ -9,7 +9,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from platform_run import Platform, free_network
+from platform_help import free_network
+from platform_run import Platform
 from taken_port import taken_port
 
 from steps.load_sample_data.data import MIN_ROWS

@@ -2,13 +2,37 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from mysql_group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
 from rerun_help import pytest_runtest_setup
 
 __all__ = ["pytest_runtest_setup"]
+
+HERE = Path(__file__).parent
+SHARED_SERVERS = ("three_members", "one_member")
+LONGEST = (*SHARED_SERVERS, "test_check_faults", "test_drill_abort", "test_operator_quorum_servers")
+"""Groups that start first, so that the run does not end with one worker busy and the others idle."""
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
+    """Give each file to one worker, and all files that share a server to the same one, always in the same order."""
+    result = yield  # only the selected tests are left after this
+    fixtures: dict[Path, set[str]] = defaultdict(set)
+    for item in items:
+        if item.path.parent == HERE:
+            fixtures[item.path].update(item.fixturenames)
+    groups = {path: next((s for s in SHARED_SERVERS if s in used), path.stem) for path, used in fixtures.items()}
+    for item in items:
+        if item.path in groups:
+            item.add_marker(pytest.mark.xdist_group(groups[item.path]))
+    rank = {group: place for place, group in enumerate(LONGEST)}
+    items.sort(key=lambda item: rank.get(groups.get(item.path), len(rank)))
+    return result
 
 
 @pytest.fixture(scope="session")

@@ -6,7 +6,6 @@ import base64
 import hashlib
 import io
 import json
-import os
 import re
 import threading
 from collections.abc import Iterator
@@ -21,6 +20,7 @@ import zstandard
 from backup_server import wait_for_a_free_name
 from moto.server import ThreadedMotoServer
 from mysql_group import ROOT, Server, mysql_group
+from platform_help import own_subnet
 
 from steps.backup.step import back_up
 from steps.dumps import ddl_writer, layout
@@ -34,7 +34,7 @@ from steps.mysql.topology import majority_topology, read_views
 from steps.s3.bucket import Bucket
 
 VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
-ADDRESS = f"127.97.{os.getpid() % 250 + 1}.1"
+ADDRESS = f"{own_subnet(97)}.1"
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}
 
 
@@ -46,7 +46,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 
 @pytest.fixture(scope="module")
 def bucket() -> Iterator[Bucket]:
-    s3 = ThreadedMotoServer(f"127.97.{os.getpid() % 250 + 1}.2", port=0)
+    s3 = ThreadedMotoServer(f"{own_subnet(97)}.2", port=0)
     s3.start()
     host, port = s3.get_host_and_port()
     client = boto3.client(

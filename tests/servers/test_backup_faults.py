@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from mysql_group import ROOT, Server, mysql_group
+from platform_help import own_subnet
 from s3_faults import ALWAYS, Fault, Proxy, bucket_of, faulty_s3, retries
 from s3_faults import Server as S3Server
 
@@ -33,7 +34,7 @@ from steps.s3 import retry
 from steps.s3.bucket import Bucket
 from steps.verify_backup.objects import check_objects
 
-HOST = f"127.86.{os.getpid() % 250 + 1}"
+HOST = own_subnet(86)
 TABLES = ("shop.large", "shop.small")
 
 

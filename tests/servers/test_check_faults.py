@@ -6,7 +6,6 @@ Each fault is also judged with its own check taken out, and must then be missed:
 from __future__ import annotations
 
 import json
-import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -23,6 +22,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 from mysql_group import ROOT, Server, mysql_group
+from platform_help import own_subnet
 
 from steps.check_cluster.examine import inspect_cluster
 from steps.health import judge, read_facts, servers
@@ -33,7 +33,7 @@ from steps.kube.client import Kube
 from steps.locks import cluster_lock, multi_primary
 from steps.mysql.connection import close, query
 
-NET = f"127.89.{os.getpid() % 250 + 1}"
+NET = own_subnet(89)
 ADDRESSES = {f"demo-{number}": f"{NET}.{41 + number}" for number in range(3)}
 LABELS = {"mysql.oracle.com/cluster": "demo", "component": "mysqld"}
 MYCNF = "[mysqld]\nmax_connections=151\nlong-query-time = 10\n"

@@ -10,6 +10,7 @@ from typing import Any, cast
 
 import pytest
 from mysql_group import ROOT, SCHEMA, Server, mysql_group
+from platform_help import own_subnet
 
 from steps.errors import Refused, Temporary
 from steps.kube.client import ExecResult, Kube
@@ -20,7 +21,7 @@ from steps.scale_cluster import step as scale
 from steps.scale_cluster.plan import Action
 from tiphys.local.mysql import packages as mysql_packages
 
-HOST = f"127.85.{os.getpid() % 250 + 1}"
+HOST = own_subnet(85)
 OPERATOR = Credentials("mysqladmin", "new 'for' \\ this cluster")
 PODS = ["demo-0", "demo-1"]
 

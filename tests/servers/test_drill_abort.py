@@ -17,6 +17,7 @@ from typing import cast
 
 import pytest
 from mysql_group import ROOT, Server, mysql_group
+from platform_help import own_subnet
 from router_help import router
 
 from steps.drills import run
@@ -37,7 +38,7 @@ from steps.termination import stop_on_sigterm
 
 # The driver leaves the sockets of connections that break half-way to the collector of garbage.
 pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-HOST = f"127.{os.getpid() % 60 + 140}.4"
+HOST = own_subnet(74)
 
 
 class Here:

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 from mysql_group import ROOT, Server
-from platform_help import eventually
+from platform_help import eventually, own_subnet
 
 from steps.mysql.connection import close
 from steps.workload import ledger_table
@@ -21,7 +21,7 @@ from steps.workload.downtime import Downtime, downtime
 from steps.workload.write_clients import ANSWER_SECONDS, ClientRecord, Endpoint, WorkloadClients
 from tiphys.local.mysql import packages as mysql_packages
 
-ADDRESS = f"127.88.{os.getpid() % 250 + 1}.5"
+ADDRESS = f"{own_subnet(88)}.5"
 
 
 @pytest.fixture(scope="module")

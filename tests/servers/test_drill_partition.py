@@ -12,6 +12,7 @@ import drill_story as story
 import pytest
 from apiserver_help import ApiServer
 from book_help import make_book
+from platform_help import own_subnet
 
 from steps.drills.target import require_preconditions, rollback_state
 from steps.errors import Refused, StepError
@@ -57,7 +58,7 @@ def kube(server: ApiServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kube]:
 @pytest.fixture
 def listener() -> Iterator[socket.socket]:
     """A server of MySQL's port, at an address of its own."""
-    address = f"127.{random.randint(100, 199)}.{random.randint(1, 250)}.{random.randint(1, 250)}"
+    address = f"{own_subnet(76)}.{random.randint(1, 250)}"
     with socket.create_server((address, SERVER_PORT)) as made:
         yield made
 

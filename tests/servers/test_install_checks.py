@@ -312,7 +312,7 @@ def test_an_installation_is_waited_for_until_its_pods_are_ready(kube: Kube) -> N
 
 @pytest.mark.usefixtures("versitygw")
 def test_s3_is_asked_with_the_values_that_the_steps_get(kube: Kube, tmp_path: Path) -> None:
-    with own_s3(tmp_path, 127) as (_, keys):
+    with own_s3(tmp_path, 85) as (_, keys):
         given = S3(keys.bucket, keys.endpoint, keys.region, keys.access_key, keys.secret_key)
         assert check_s3.check(kube, given).level == "ok"
         bad = S3("elsewhere", keys.endpoint, keys.region, keys.access_key, keys.secret_key)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import signal
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from apiserver_help import ApiServer
 from book_help import make_book
 from http_help import Quiet, serving
 from mysql_group import ROOT, THREE, Server
+from platform_help import own_subnet
 from router_help import router
 
 from steps.errors import BadParameters, Refused, StepError, Temporary
@@ -32,7 +32,7 @@ from steps.switch_primary.step import NAME, SwitchPrimaryOutputs, node_problem, 
 from steps.workload import ledger_table
 from steps.workload import measure as observing
 
-NET = f"127.86.{os.getpid() % 250 + 1}"
+NET = own_subnet(86)
 ROUTER = f"{NET}.20"
 NO_APP = {"app_url": None, "app_verify_tls": True}
 READY = [{"type": kind, "status": "True"} for kind in ("PodScheduled", "Ready")]

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 from mysql_group import ROOT, mysql_group
+from platform_help import own_subnet
 from s3_real import own_s3
 
 from steps.errors import Refused, StepError
@@ -21,7 +21,7 @@ from tiphys.local.s3.credentials import Credentials
 
 pytestmark = pytest.mark.usefixtures("versitygw")
 
-ADDRESS = f"127.89.{os.getpid() % 250 + 1}.1"
+ADDRESS = f"{own_subnet(89)}.1"
 VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 ADMIN = Account(ROOT.user, ROOT.password)
 ROWS = 9100

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from mysql_group import REPLICATION, ROOT, Server, mysql_group
 from operator_help import member
+from platform_help import own_subnet
 
 from steps.mysql.connection import close, query
 from tiphys.local.innodbcluster.accounts import Account
@@ -34,7 +35,7 @@ def rows(server: Any, statement: str) -> list[Any]:
 
 
 def test_a_blocked_group_of_real_servers_takes_writes_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    addresses = [f"127.{os.getpid() % 60 + 140}.3.{n + 1}" for n in range(3)]
+    addresses = [f"{own_subnet(73)}.{n + 1}" for n in range(3)]
     admin = Account(ROOT.user, ROOT.password)
     states = "SELECT member_state, COUNT(*) FROM performance_schema.replication_group_members GROUP BY 1"
     with mysql_group(tmp_path, addresses) as servers:
@@ -67,7 +68,7 @@ def test_a_blocked_group_of_real_servers_takes_writes_again(tmp_path: Path, monk
 def test_a_server_that_was_told_whom_to_force_starts_in_a_group_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    addresses = [f"127.{os.getpid() % 60 + 140}.5.{n + 1}" for n in range(2)]
+    addresses = [f"{own_subnet(75)}.{n + 1}" for n in range(2)]
     admin, recovery = Account(ROOT.user, ROOT.password), Account(REPLICATION.user, REPLICATION.password)
     with mysql_group(tmp_path, addresses) as (left, dead):
         for module in (quorum, group):
@@ -138,7 +139,7 @@ def join_and_die(left: Server, joiner: Server) -> None:
 def test_a_group_that_takes_a_member_for_its_old_incarnation_says_so_and_loses_nothing_when_it_is_started_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    addresses = [f"127.{os.getpid() % 60 + 140}.4.{n + 1}" for n in range(2)]
+    addresses = [f"{own_subnet(74)}.{n + 1}" for n in range(2)]
     admin, recovery = Account(ROOT.user, ROOT.password), Account(REPLICATION.user, REPLICATION.password)
     members = "SELECT member_host, member_state FROM performance_schema.replication_group_members"
     with mysql_group(tmp_path, addresses) as (left, joiner):

@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 
 import pytest
+from platform_help import own_subnet
 
 from tiphys.local.containers.initmysql import prepare
 from tiphys.local.containers.mycnf import Identity, compose
@@ -20,7 +21,7 @@ from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.operator import group
 from tiphys.local.operator.probe import ask
 
-ADDRESS = f"127.84.{os.getpid() % 250 + 1}.9"
+ADDRESS = f"{own_subnet(84)}.9"
 GROUP = "5b0e5d5e-0000-4000-8000-00000000abcd"
 ROOT, ADMIN = Account("root", "first root"), Account("mysqladmin", "first admin")
 RECOVERY = Account("mysql_innodb_cluster_recovery", "first recovery")

@@ -11,6 +11,7 @@ from typing import Any
 import mysql.connector
 import pytest
 from mysql_group import MEMBER, ROOT, Server, free_ports
+from platform_help import own_subnet
 from test_restore_replace import die_at
 from test_restore_server import SUMS, VECTOR, BreakingSource, Killed
 
@@ -236,7 +237,7 @@ def small(tmp_path: Path) -> Iterator[Server]:
     if probe.returncode:
         pytest.skip(f"no disk can be made small here: {probe.stderr.strip()}")
     mysql_packages.ensure()
-    made = SmallServer(tmp_path, f"127.83.{os.getpid() % 250 + 1}.32", 7, [1], free_ports(1)[0])
+    made = SmallServer(tmp_path, f"{own_subnet(83)}.32", 7, [1], free_ports(1)[0])
     (tmp_path / "my.cnf").write_text(SMALL_SETTINGS)
     try:
         made.start()
@@ -244,7 +245,7 @@ def small(tmp_path: Path) -> Iterator[Server]:
         made.prepare()
         yield made
     finally:
-        made.stop()
+        made.kill()
 
 
 PLAIN = [("shop", "orders"), ("shop", "log_unique"), ("shop", "code")]

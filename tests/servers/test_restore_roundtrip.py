@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from typing import Any
 
@@ -10,6 +9,7 @@ import boto3
 import pytest
 from moto.server import ThreadedMotoServer
 from mysql_group import MEMBER, ROOT, Server
+from platform_help import own_subnet
 
 from steps.backup.step import back_up
 from steps.dumps.catalog import find_backup
@@ -77,7 +77,7 @@ OTHERS = [f"VIEW {quoted(ODD)}.a", "VIEW second.a", f"FUNCTION {quoted(ODD)}.plu
 
 @pytest.fixture(scope="module")
 def bucket() -> Iterator[Bucket]:
-    s3 = ThreadedMotoServer(f"127.98.{os.getpid() % 250 + 1}.4", port=0)
+    s3 = ThreadedMotoServer(f"{own_subnet(98)}.4", port=0)
     s3.start()
     host, port = s3.get_host_and_port()
     keys = {"aws_access_key_id": "key", "aws_secret_access_key": "secret", "region_name": "us-east-1"}

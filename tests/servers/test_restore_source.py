@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Any
 import boto3
 import pytest
 from moto.server import ThreadedMotoServer
+from platform_help import own_subnet
 
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import S3Source, read_all
@@ -24,7 +24,7 @@ VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 
 @pytest.fixture(scope="module")
 def bucket() -> Iterator[Bucket]:
-    server = ThreadedMotoServer(f"127.98.{os.getpid() % 250 + 1}.2", port=0)
+    server = ThreadedMotoServer(f"{own_subnet(98)}.2", port=0)
     server.start()
     host, port = server.get_host_and_port()
     client = boto3.client(

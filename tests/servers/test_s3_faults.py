@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
+from platform_help import own_subnet
 from s3_faults import ALWAYS, Fault, Proxy, Server, bucket_of, faulty_s3, retries
 
 from steps.errors import StepError, Temporary
@@ -30,7 +31,7 @@ LARGE = os.urandom(PART + 300_000)
 
 @pytest.fixture(scope="module")
 def s3(versitygw: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Server, Proxy]]:
-    with faulty_s3(tmp_path_factory.mktemp("s3"), f"127.86.{os.getpid() % 250 + 1}.2") as both:
+    with faulty_s3(tmp_path_factory.mktemp("s3"), f"{own_subnet(86)}.2") as both:
         yield both
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import json
-import os
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,13 +17,14 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 from http_help import Quiet, serving
+from platform_help import own_subnet
 from s3_faults import ALWAYS, Fault, Proxy, Server, bucket_of
 
 from steps.errors import StepError
 from steps.s3.bucket import Upload
 
 PLAIN = {"S3_BUCKET": "tiphys", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "hidden-secret"}
-HOST = f"127.86.{os.getpid() % 250 + 1}.3"
+HOST = f"{own_subnet(86)}.3"
 
 
 @contextmanager

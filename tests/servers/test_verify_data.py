@@ -86,7 +86,7 @@ class World:
 
 @pytest.fixture(scope="module")
 def world(server: Server, versitygw: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
-    with session(ADDRESS, 3306, ROOT) as connection, own_s3(tmp_path_factory.mktemp("s3"), 184) as (bucket, _):
+    with session(ADDRESS, 3306, ROOT) as connection, own_s3(tmp_path_factory.mktemp("s3"), 84) as (bucket, _):
         for statement in MADE:
             query(connection, statement)
         topology = majority_topology("demo", 1, *read_views({"demo-0": ADDRESS}, ROOT))
