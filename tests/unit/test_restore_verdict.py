@@ -28,7 +28,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
         "request.resolve": resolved,
         "root_credentials": None,
         "wait_for_primary": "127.0.0.1",
-        "read_topology": SimpleNamespace(members=()),
+        "read_topology": SimpleNamespace(members=(), online=1),
         "restore_from": MISSING,
         "log_disabled_events": None,
         "query": [("",)],
