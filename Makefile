@@ -12,12 +12,18 @@ PYTEST := pytest
 CI_PYTEST := timeout --foreground --verbose --signal=TERM --kill-after=3m 40m \
 	pytest --reruns 1 --rerun-show-tracebacks --max-suite-reruns 2 --durations 10
 RERUNS := $(CURDIR)/$(VENV)/reruns
+# More workers than cores, because server tests mostly wait. tests/servers/conftest.py groups and orders the files.
+WORKERS ?= 4
+PARALLEL = -n $(WORKERS) --dist loadgroup --no-loadscope-reorder --max-worker-restart 0
+PREFIXED := 2>&1 | { trap '' INT; sed -u 's/^/scenarios | /'; }
+SOAK = $(PYTEST) -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo cluster test unit servers scenarios soak e2e lint format render bench ci clean
+.PHONY: help setup demo cluster programs test unit servers scenarios soak soak-servers soak-scenarios
+.PHONY: e2e lint format render bench ci clean
 
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 setup: $(VENV)/.ready ## Make .venv from the locked dependencies
 
@@ -36,22 +42,33 @@ demo: setup ## One webhook, one measured failover (KEEP=1 leaves it running)
 cluster: setup ## A cluster in Docker, by kind, with Argo and MySQL Operator
 	@python -m tiphys.install.kind
 
+# Before the tests: the build has the lowest priority and would starve beside them. Without it, its tests are skipped.
+programs: setup ## Download MySQL and build versitygw, unless they are there
+	@command -v versitygw >/dev/null || python -m tiphys.local.s3.build >/dev/null & \
+		python -m tiphys.local.mysql.packages && wait
+
 # Side by side, since they mostly wait; lines of all but the first carry a mark.
 test: setup ## All that a change needs, without what is marked soak
-	@$(MAKE) --no-print-directory unit
-	@$(MAKE) --no-print-directory -j2 servers scenarios
+	@$(MAKE) --no-print-directory -j2 unit programs
+	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
 
 unit: setup ## The quick tests only: no process, no socket
-	@$(PYTEST) -n auto --maxprocesses 4 --reruns 0 -m 'not soak' tests/unit
+	@$(PYTEST) -n auto --maxprocesses 4 --dist loadfile --reruns 0 -m 'not soak' $(ARGS) tests/unit
 
-servers: setup ## Real servers, a few at a time: MySQL, S3, parts of the platform
-	@$(PYTEST) -m 'not soak' tests/servers
+servers: programs ## Real servers, a few at a time: MySQL, S3, parts of the platform
+	@$(PYTEST) $(PARALLEL) -m 'not soak' $(ARGS) tests/servers
 
-scenarios: setup ## Whole runbooks: real MySQL, Router and S3
-	@$(PYTEST) -m 'not soak' tests/scenarios 2>&1 | { trap '' INT; sed -u 's/^/scenarios | /'; }
+scenarios: programs ## Whole runbooks: real MySQL, Router and S3
+	@$(PYTEST) -m 'not soak' $(ARGS) tests/scenarios $(PREFIXED)
 
-soak: setup ## What takes long or is another each time: kills, random tables, chaos
-	@$(PYTEST) -m soak --hypothesis-profile soak
+soak: programs ## What takes long or is another each time: kills, random tables, chaos
+	@$(MAKE) --no-print-directory -j2 --keep-going --assume-old programs soak-scenarios soak-servers
+
+soak-servers: programs ## The part of make soak that runs in workers (ARGS='-k binlog' selects)
+	@$(SOAK) $(PARALLEL) tests/unit tests/servers
+
+soak-scenarios: programs ## The part in tests/scenarios, in order on one platform
+	@$(SOAK) tests/scenarios $(PREFIXED)
 
 # Only a cluster that was named here: one that a person's KUBECONFIG happens to name must not lose a node to tests.
 e2e: setup ## Against a real cluster, whose first node is drained: make e2e KUBECONFIG=...

@@ -13,6 +13,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+import botocore.session
 import hypothesis
 import pytest
 
@@ -28,6 +29,9 @@ hypothesis.settings.load_profile("tests")
 hypothesis.settings.register_profile(
     "soak", hypothesis.settings.get_profile("tests"), derandomize=False, print_blob=True
 )
+
+# Tests make hundreds of S3 clients, and each would parse megabytes of the same service descriptions.
+botocore.session.create_loader = functools.cache(botocore.session.create_loader)
 
 ASYNC_SECONDS = 200.0
 """Below pytest's own `timeout`, whose alarm can show only that the loop waits, and not which line for what."""

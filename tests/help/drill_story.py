@@ -65,7 +65,7 @@ def attempts(client: int) -> list[Attempt]:
             first = after and (not made or made[-1].outcome is not Outcome.ACKNOWLEDGED)
             connected = start + 0.004 if first else None
             made.append(Attempt(sequence, start, start + 0.005, Outcome.ACKNOWLEDGED, 0, server, connected))
-        elif not any(a.outcome is Outcome.IN_DOUBT for a in made):
+        elif made[-1].outcome is Outcome.ACKNOWLEDGED:
             made.append(Attempt(sequence, start, start + 0.01, Outcome.IN_DOUBT, 2013, "uuid-a"))
         else:
             made.append(Attempt(sequence, start, start + 0.001, Outcome.REFUSED, 2003))

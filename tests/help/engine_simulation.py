@@ -37,7 +37,7 @@ class World:
 
     def __init__(self, *manifests: str, limits: Mapping[str, int] | None = None) -> None:
         self.now = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
-        self.manifests = [item for text in manifests for item in yaml.safe_load_all(text)]
+        self.manifests = [item for text in manifests for item in yaml.load_all(text, yaml.CSafeLoader)]
         self.limits = limits or {}
         self.granted: list[str] = []
         self.locks = Locks(self._limit, self.granted.append)
@@ -58,7 +58,7 @@ class Play:
     """One workflow in a world; `go` runs it until nothing more happens by itself."""
 
     def __init__(self, world: World, manifest: str | Json, script: Script | None = None) -> None:
-        workflow = yaml.safe_load(manifest) if isinstance(manifest, str) else manifest
+        workflow = yaml.load(manifest, yaml.CSafeLoader) if isinstance(manifest, str) else manifest
         meta = workflow.setdefault("metadata", {})
         meta.setdefault("name", "wf")
         meta |= {"namespace": "tiphys", "uid": f"uid-{meta['name']}", "creationTimestamp": format_time(world.now)}

@@ -14,7 +14,7 @@ BASE = Path(__file__).parents[2] / "manifests" / "base"
 
 @functools.cache
 def documents(file: str) -> list[dict[str, Any]]:
-    return list(filter(None, yaml.safe_load_all((BASE / file).read_text())))
+    return list(filter(None, yaml.load_all((BASE / file).read_text(), yaml.CSafeLoader)))
 
 
 @functools.cache

@@ -166,14 +166,14 @@ class Proxy:
             elif "expect" in headers:
                 refused = b""
                 writer.write(CONTINUE)
-            content = b""
+            content = bytearray()
             while len(content) < length:
                 content += await reader.readexactly(min(fault.drip or length, length - len(content)))
                 await asyncio.sleep(0.005 if fault.drip else 0)
             with suppress(OSError):
-                to_server.write(_flipped(content, fault.flip_request))
+                to_server.write(_flipped(bytes(content), fault.flip_request))
                 await to_server.drain()
-            answer = refused
+            answer = bytearray(refused)
             # A server that refuses early says so, and then breaks the connection on which we still send.
             with suppress(OSError):
                 while part := await server.read(1 << 16):
@@ -184,7 +184,7 @@ class Proxy:
             to_server.transport.abort()
         if fault.lose_answer:
             return False
-        start, _, rest = answer.partition(b"\r\n\r\n")
+        start, _, rest = bytes(answer).partition(b"\r\n\r\n")
         kept = [line for line in start.split(b"\r\n") if not line.lower().startswith(b"connection:")]
         writer.write(b"\r\n".join([*kept, b"", b""]))
         rest = _flipped(rest, fault.flip_answer)

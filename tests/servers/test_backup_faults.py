@@ -15,6 +15,7 @@ from mysql_group import ROOT, Server, mysql_group
 from platform_help import own_subnet
 from s3_faults import ALWAYS, Fault, Proxy, bucket_of, faulty_s3, retries
 from s3_faults import Server as S3Server
+from soak import soak_but
 
 from steps.backup.decrypt import FolderTarget, PrefixTarget, decrypt_files
 from steps.backup.memory import plan_memory
@@ -192,7 +193,7 @@ PASSING = {
 
 
 @pytest.mark.usefixtures("empty", "sums")
-@pytest.mark.parametrize("fault", PASSING)
+@pytest.mark.parametrize("fault", soak_but(["cut in a part", "the end mark is not heard of", "no listing"], PASSING))
 def test_a_backup_outlives_a_fault(
     server: Server, faulty: Bucket, direct: Bucket, s3: tuple[S3Server, Proxy], fault: str, capsys: Any
 ) -> None:
@@ -281,7 +282,7 @@ READING = {
 }
 
 
-@pytest.mark.parametrize("fault", READING)
+@pytest.mark.parametrize("fault", soak_but(["slow down", "cut in a chunk", "no listing"], READING))
 def test_a_restore_outlives_a_fault(
     target: Server,
     sums: dict[str, int],

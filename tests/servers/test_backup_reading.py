@@ -322,7 +322,7 @@ def start(bucket: Bucket, schema: str, *words: str) -> subprocess.Popen[bytes]:
     )
 
 
-@pytest.mark.parametrize(("memory", "parallel"), [(256, 4), (160, 16)])
+@pytest.mark.parametrize(("memory", "parallel"), [pytest.param(256, 4, marks=pytest.mark.soak), (160, 16)])
 def test_memory_stays_within_its_limit_whatever_the_rows(
     server: Server, bucket: Bucket, connection: Any, memory: int, parallel: int
 ) -> None:

@@ -49,8 +49,10 @@ def writers(shop: None) -> Iterator[None]:
     def write(row: int) -> None:
         with session(ADDRESS, 3306, ROOT) as own:
             while not stop.is_set():
+                began = time.monotonic()
                 query(own, f"UPDATE shop.counters SET n = n + 1 WHERE id = {row}")
-                time.sleep(0.005)
+                # A snapshot needs a gap of several round trips, and those take longer on a busy machine.
+                stop.wait(max(0.005, 8 * (time.monotonic() - began)))
 
     threads = [threading.Thread(target=write, args=(row,)) for row in range(WRITERS)]
     for thread in threads:

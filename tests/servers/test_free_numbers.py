@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import platform_help
-from platform_help import HELD, free_network, free_port, is_ours
+from platform_help import HELD, free_network, free_port, is_ours, own_subnet
 
 
 def test_what_another_process_took_is_not_taken() -> None:
@@ -34,3 +34,10 @@ def test_the_newest_are_kept_and_the_others_given_back() -> None:
 
 def test_networks_and_ports_are_kept() -> None:
     assert not is_ours(f"network-{free_network()}") and not is_ours(f"port-{free_port()}")
+
+
+def test_subnets_and_ports_are_never_given_back() -> None:
+    subnet, port = own_subnet(98), free_port()
+    assert all(is_ours(f"later-{number}-of-{os.getpid()}") for number in range(HELD))
+    assert own_subnet(98) == subnet
+    assert not is_ours(f"subnet-{subnet.split('.')[2]}") and not is_ours(f"port-{port}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -38,6 +39,7 @@ def _guard(event: str, arguments: tuple[Any, ...]) -> None:
 
 
 sys.addaudithook(_guard)
+gc.set_threshold(50_000)  # with the default of 700, a tenth of the run goes to garbage collection
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

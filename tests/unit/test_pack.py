@@ -107,20 +107,20 @@ def test_an_hour_of_a_drills_usual_clients_has_room_where_they_are_counted(name:
     usual = {field.name: field.default for field in fields(DrillParameters)}
     attempts = (usual["writers"] + usual["readers"]) * 3600 * 1000 // usual["write_interval_ms"]
     runbook, step = name.split("/")
-    spec = yaml.safe_load((MANIFESTS / f"base/workflows/{runbook}.yaml").read_text())["spec"]
+    spec = yaml.load((MANIFESTS / f"base/workflows/{runbook}.yaml").read_text(), yaml.CSafeLoader)["spec"]
     limit = next(each for each in spec["templates"] if each["name"] == step)["container"]["resources"]["limits"]
     assert mib(limit["memory"]) >= FIXED_MIB + EXECUTOR_MIB + attempts * ATTEMPT_BYTES // MIB
 
 
 def test_reap_has_room_for_the_runs_of_a_year() -> None:
-    spec = yaml.safe_load((MANIFESTS / "base/workflows/reap.yaml").read_text())["spec"]["workflowSpec"]
+    spec = yaml.load((MANIFESTS / "base/workflows/reap.yaml").read_text(), yaml.CSafeLoader)["spec"]["workflowSpec"]
     limit = next(each for each in spec["templates"] if each["name"] == "reap")["container"]["resources"]["limits"]
     assert mib(limit["memory"]) >= FIXED_MIB + EXECUTOR_MIB + 5000 * RUN_KIB // 1024
 
 
 @pytest.mark.parametrize("file", sorted((MANIFESTS / "base/workflows").glob("*.yaml")), ids=lambda file: file.stem)
 def test_every_template_of_the_pack_is_confined(file: Path, template: dict[str, Any]) -> None:
-    spec = yaml.safe_load(file.read_text())["spec"]
+    spec = yaml.load(file.read_text(), yaml.CSafeLoader)["spec"]
     spec = spec.get("workflowSpec", spec)
     for key in ("securityContext", "podSpecPatch", "volumes"):
         assert spec[key] == template["spec"][key]
@@ -159,7 +159,7 @@ def test_no_secret_is_a_plain_value(template: dict[str, Any]) -> None:
         "valueFrom": {"secretKeyRef": {"name": "tiphys-s3", "key": "secretKey", "optional": True}},
     }
     assert env["S3_BUCKET"]["valueFrom"]["secretKeyRef"] == {"name": "tiphys-s3", "key": "bucket"}, "it is needed"
-    settings = yaml.safe_load((MANIFESTS / "base" / "settings.yaml").read_text())
+    settings = yaml.load((MANIFESTS / "base" / "settings.yaml").read_text(), yaml.CSafeLoader)
     for variable in s3_settings.VARIABLES:
         (kind,) = env[variable.name]["valueFrom"]
         assert (kind == "configMapKeyRef") == (variable.key in settings["data"]), variable
@@ -168,7 +168,7 @@ def test_no_secret_is_a_plain_value(template: dict[str, Any]) -> None:
 def test_the_backups_key_goes_to_steps_that_ask_for_it(template: dict[str, Any]) -> None:
     assert "TIPHYS_BACKUP_KEY" not in {e["name"] for e in template["spec"]["templates"][0]["container"]["env"]}
     for name in ("backup", "restore"):
-        made = yaml.safe_load((MANIFESTS / "base" / "workflows" / f"{name}.yaml").read_text())
+        made = yaml.load((MANIFESTS / "base" / "workflows" / f"{name}.yaml").read_text(), yaml.CSafeLoader)
         containers = [item["container"] for item in made["spec"]["templates"] if "container" in item]
         (step,) = [container for container in containers if container["command"] == ["step", name]]
         env = {e["name"]: e.get("valueFrom") for e in step["env"]}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Any
 
 import click
@@ -15,6 +16,7 @@ from tiphys.rendering import not_honoured
 from workflows.restore import build
 
 
+@cache
 def built() -> dict[str, Any]:
     return dict(build().to_dict())
 

@@ -246,7 +246,7 @@ def test_runs_stand_in_the_order_of_their_creation() -> None:
 def test_a_templates_page_keeps_to_a_terminal() -> None:
     pages = 0
     for file in sorted(MANIFESTS.glob("*.yaml")):
-        template = yaml.safe_load(file.read_text())
+        template = yaml.load(file.read_text(), yaml.CSafeLoader)
         if template["kind"] == "WorkflowTemplate":
             pages += 1
             page = template_page(template)

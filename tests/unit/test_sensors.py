@@ -30,6 +30,8 @@ from tiphys.local.events.triggers import EventRefused, trigger_workflows
 
 BASE = Path(__file__).parents[2] / "manifests/base"
 RUNBOOKS = [*triggerable(), DRILL]
+SENSOR = sensor(RUNBOOKS)
+SENSOR["metadata"]["namespace"] = "tiphys"
 EACH = pytest.mark.parametrize("runbook", RUNBOOKS, ids=lambda runbook: runbook.name)
 
 
@@ -57,9 +59,7 @@ def event(body: Any, key: str | None = None) -> dict[str, Any]:
 
 def started(runbook: Runbook, body: Any, key: str | None = None) -> dict[str, Any]:
     """Return the Workflow that a body starts."""
-    wanted = sensor(RUNBOOKS)
-    wanted["metadata"]["namespace"] = "tiphys"
-    (fired,) = trigger_workflows([wanted], "runbooks", runbook.name, event(body, key))
+    (fired,) = trigger_workflows([SENSOR], "runbooks", runbook.name, event(body, key))
     return fired.workflow
 
 
@@ -251,9 +251,9 @@ def test_what_a_filter_compiles_stays_in_the_sandbox() -> None:
 
 @pytest.mark.parametrize("folder", ["eventsources", "sensors"])
 def test_the_pods_of_argo_events_are_confined(folder: str) -> None:
-    bus = yaml.safe_load((BASE / "eventbus.yaml").read_text())["spec"]["jetstream"]
+    bus = yaml.load((BASE / "eventbus.yaml").read_text(), yaml.CSafeLoader)["spec"]["jetstream"]
     for file in (BASE / folder).glob("*.yaml"):
-        pod = yaml.safe_load(file.read_text())["spec"]["template"]
+        pod = yaml.load(file.read_text(), yaml.CSafeLoader)["spec"]["template"]
         assert pod["securityContext"] | {"fsGroup": 65532} == bus["securityContext"], "a claim of the bus has an owner"
         for part in ("containerTemplate", "metricsContainerTemplate", "reloaderContainerTemplate"):
             assert bus[part]["securityContext"] == pod["container"]["securityContext"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import re
+from functools import cache
 from typing import Any
 
 import click
@@ -21,6 +22,7 @@ FORMS = sorted(
 MADE_UP = {"cluster": "demo"}
 
 
+@cache
 def built(name: str) -> dict[str, Any]:
     return dict(importlib.import_module(f"workflows.{name.replace('-', '_')}").build().to_dict())
 

@@ -5,10 +5,10 @@ What it does not know is an error, never ignored. A test holds it equal to `kube
 
 from __future__ import annotations
 
-import copy
 import functools
+import pickle
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar, cast
 
 import yaml
 
@@ -17,6 +17,7 @@ Object = dict[str, Any]
 KUSTOMIZATION = "kustomization.yaml"
 CLUSTER_WIDE = frozenset({"Namespace", "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition"})
 """Kinds of the pack that are in no namespace."""
+_T = TypeVar("_T")
 _KNOWN = frozenset({"apiVersion", "kind", "namespace", "resources", "components", "patches"})
 
 
@@ -40,7 +41,7 @@ def build(folder: Path, onto: list[Object] | None = None) -> list[Object]:
     wanted = read[0]
     if unknown := set(wanted) - _KNOWN:
         raise KustomizeError(f"{folder / KUSTOMIZATION}: {', '.join(sorted(unknown))} is not known to `tiphys install`")
-    objects = copy.deepcopy(onto or [])
+    objects = _copy(onto or [])
     for name in wanted.get("resources", []):
         path = folder / name
         objects += build(path) if path.is_dir() else _read(path)
@@ -55,7 +56,7 @@ def build(folder: Path, onto: list[Object] | None = None) -> list[Object]:
 
 def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
     """Return the objects in a namespace, bindings' accounts and the Namespace itself included."""
-    moved = copy.deepcopy(objects)
+    moved = _copy(objects)
     before = {one["metadata"]["name"] for one in moved if one["kind"] == "Namespace"}
     for one in moved:
         if one["kind"] == "Namespace":
@@ -71,7 +72,7 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
 def merged(target: Any, patch: Any) -> Any:
     """Return a value with a JSON merge patch laid over it (RFC 7396): null removes, lists are replaced."""
     if not isinstance(patch, dict):
-        return copy.deepcopy(patch)
+        return _copy(patch)
     result = dict(target) if isinstance(target, dict) else {}
     for key, value in patch.items():
         if value is None:
@@ -87,9 +88,14 @@ def key_of(one: Object) -> tuple[str, str, str]:
     return version.rpartition("/")[0], str(one["kind"]), str(one["metadata"]["name"])
 
 
+def _copy(value: _T) -> _T:
+    """Return a deep copy, several times as fast as `copy.deepcopy`."""
+    return cast(_T, pickle.loads(pickle.dumps(value)))
+
+
 def _read(path: Path) -> list[Object]:
     try:
-        return copy.deepcopy(_parsed(path.read_text()))
+        return _copy(_parsed(path.read_text()))
     except (OSError, yaml.YAMLError) as error:
         raise KustomizeError(f"{path} cannot be read: {error}") from error
 

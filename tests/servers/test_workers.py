@@ -1,0 +1,28 @@
+"""What `make ci` relies on when tests run in several workers."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+TESTS = """
+import subprocess
+
+def test_passes_the_second_time(request):
+    assert request.node.execution_count == 2
+
+def test_leaves_a_process():
+    subprocess.Popen(["sleep", "300"])
+"""
+
+
+def test_a_rerun_counts_once_and_a_workers_leftover_fails_the_run(tmp_path: Path) -> None:
+    shutil.copy(Path(__file__).parents[1] / "conftest.py", tmp_path)
+    (tmp_path / "test_it.py").write_text(TESTS)
+    command = [sys.executable, "-m", "pytest", "-n1", "--reruns=1", f"--basetemp={tmp_path / 'tmp'}"]
+    environment = {**os.environ, "TIPHYS_RERUNS": str(tmp_path / "reruns")}
+    done = subprocess.run(command, capture_output=True, text=True, timeout=240, cwd=tmp_path, env=environment)
+    assert "2 passed" in done.stdout and "(sleep 300 )" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 1
+    assert (tmp_path / "reruns").read_text() == "test_it.py::test_passes_the_second_time\n"
