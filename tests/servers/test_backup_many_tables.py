@@ -79,5 +79,5 @@ def test_each_table_costs_a_few_queries_and_no_connection(
 
         for few, many, queries in zip(costs(FEW), costs(2 * FEW), (4, 13), strict=True):
             assert many["Connections"] == few["Connections"]
-            assert FEW < many["Questions"] - few["Questions"] <= queries * FEW
+            assert 1 < round((many["Questions"] - few["Questions"]) / FEW) <= queries
             assert 2 * FEW < many["requests"] - few["requests"] <= 5 * FEW
