@@ -29,6 +29,8 @@ from steps.s3.inventory import abort_upload, list_uploads
 
 FLUSH_SHARE, MONITOR_SHARE = 0.4, 0.2
 """Of the allowed lag: between two pieces, and between two looks at the group. Finding a lagging member takes two."""
+CATCH_UP_SHARE = 0.1
+"""Between two pieces after a change of members, which has used up much of the allowed lag."""
 AVOID_SECONDS = 600.0
 """How long a member that broke off or lagged comes after the others, the primary included."""
 GAP_SECONDS = 180.0
@@ -59,7 +61,6 @@ class Archiver:
         self._failed: dict[str, float] = {}
         self._source = self._problem = ""
         self._missed_since: float | None = None
-        self._flush_at = 0.0
         self._told: deque[str] = deque(maxlen=20)
         self._timeouts = 0
         self._uploads_checked = False
@@ -152,7 +153,7 @@ class Archiver:
     def _follow(self, member: MemberLog, should_stop: Callable[[], object]) -> None:
         """Archive what a member sends, until another one is the better source."""
         self._source, seen = member.pod, self._monitor.online
-        self._flush_at = time.monotonic() + self._max_lag * MONITOR_SHARE
+        flush_at = time.monotonic() + self._max_lag * CATCH_UP_SHARE
         begun_at, stream = self._last.number, None
         if member.encrypted and self._keyring is None and not self._problem:
             advice = f"put a key into the Secret {SECRET}, and restart archive-binlogs"
@@ -163,10 +164,13 @@ class Archiver:
                 stream.set_patience(self._timeouts)
                 for item in stream.reader:
                     self._take(item, stream, member)
-                    if (stopping := should_stop()) or time.monotonic() >= self._flush_at:
+                    if (stopping := should_stop()) or time.monotonic() >= flush_at:
                         self._flush()
+                        caught_up = self._last.known.contains(member.executed)
+                        share = FLUSH_SHARE if caught_up else CATCH_UP_SHARE
+                        flush_at = time.monotonic() + self._max_lag * share
                         # Heartbeats alone prove nothing: they also come on the way to a corrupt event.
-                        if self._last.number > begun_at or self._last.known.contains(member.executed):
+                        if self._last.number > begun_at or caught_up:
                             self._resume(stream)
                         self._save_status()
                     if stopping:
@@ -241,7 +245,6 @@ class Archiver:
             log("uploads-not-aborted", key=prefix, reason=str(error))
 
     def _save_status(self) -> None:
-        self._flush_at = time.monotonic() + self._max_lag * FLUSH_SHARE
         self._complete_until = max(self._complete_until, self._last.newest, *self._monitor.covered(self._last.known))
         self._archive.save_status(
             Status(
