@@ -109,9 +109,12 @@ def _channel(host: str, credentials: Credentials, source: SourceServer, plan: Re
 
 def _start_channel(connection: Any, source: SourceServer, ignored: list[str]) -> None:
     query(connection, "SET SESSION sql_mode = ''")
+    # GTID_ONLY saves a write of the position with each transaction. It needs REQUIRE_ROW_FORMAT, which a group's own
+    # channels have too (dev.mysql.com/doc/refman/8.4/en/replication-privilege-checks-gr.html).
     query(
         connection,
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = %s, SOURCE_PORT = %s, SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1,"
+        " GTID_ONLY = 1, REQUIRE_ROW_FORMAT = 1,"
         f" SOURCE_HEARTBEAT_PERIOD = 0, SOURCE_CONNECT_RETRY = 2, SOURCE_RETRY_COUNT = 60 {_FOR_CHANNEL}",
         [source.host, source.port],
     )

@@ -27,7 +27,7 @@ from steps.restore.gtids import take_over
 from steps.restore.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
 from steps.restore.rows import Target
 
-SETTINGS: Mapping[str, str | int] = {"event_scheduler": "OFF", "replica_parallel_workers": 16}
+SETTINGS: Mapping[str, str | int] = {"event_scheduler": "OFF", "replica_parallel_workers": 32}
 """While it lasts. What events did is in the archive, so they must not run too. Workers mostly wait for the disk and
 the group, and many of them commit together."""
 
