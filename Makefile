@@ -52,8 +52,9 @@ test: setup ## All that a change needs, without what is marked soak
 	@$(MAKE) --no-print-directory -j2 unit programs
 	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
 
+# Never retried. The plugin for retries would make each test in a worker wait 40 ms for the main process.
 unit: setup ## The quick tests only: no process, no socket
-	@$(PYTEST) -n auto --maxprocesses 4 --dist loadfile --reruns 0 -m 'not soak' $(ARGS) tests/unit
+	@pytest -n auto --maxprocesses 4 --dist loadfile -p no:rerunfailures -m 'not soak' $(ARGS) tests/unit
 
 servers: programs ## Real servers, a few at a time: MySQL, S3, parts of the platform
 	@$(PYTEST) $(PARALLEL) -m 'not soak' $(ARGS) tests/servers
