@@ -18,6 +18,7 @@ from pathlib import Path
 
 import click
 
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "scenarios"))
 
 from backup_parts.other_tools import SCHEMA, TOOLS, Tool
