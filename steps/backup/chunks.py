@@ -52,8 +52,8 @@ def plan_ranges(
         estimate: how many rows the server thinks are in a range. Where keys lie unevenly, ranges with more than
             twice the rows wanted are halved until they have not.
     """
-    wanted = rows_per_chunk(row_bytes, bytes_per_chunk)
-    pieces = split(whole, round(whole.rows / wanted))
+    chunk_rows = rows_per_chunk(row_bytes, bytes_per_chunk)
+    pieces = split(whole, round(whole.rows / chunk_rows))
     if estimate is None or len(pieces) == 1:
         return pieces
     planned: list[IntegerRange] = []
@@ -61,9 +61,9 @@ def plan_ranges(
     while waiting:
         piece = waiting.pop()
         rows = estimate(piece)
-        if rows > 2 * wanted and piece.span > 1:
+        if rows > 2 * chunk_rows and piece.span > 1:
             waiting += piece.halves()[::-1]
-        elif planned and planned[-1].rows + rows < wanted // 2:
+        elif planned and planned[-1].rows + rows < chunk_rows // 2:
             planned[-1] = IntegerRange(planned[-1].low, piece.high, planned[-1].rows + rows)
         else:
             planned.append(IntegerRange(piece.low, piece.high, rows))

@@ -213,17 +213,17 @@ def check_dump(
     wrong = []
     for chunk in plan.chunks:
         found = files[chunk.file]
-        for said in (chunk.data_bytes, done.chunk_bytes.get(chunk.file), lengths.get(chunk.file)):
-            if said is not None and said != found.data_bytes:
-                wrong.append(f"{chunk.file} holds {found.data_bytes} bytes of rows, the dump says {said}")
+        for reported in (chunk.data_bytes, done.chunk_bytes.get(chunk.file), lengths.get(chunk.file)):
+            if reported is not None and reported != found.data_bytes:
+                wrong.append(f"{chunk.file} holds {found.data_bytes} bytes of rows, the dump says {reported}")
                 break
     tables: dict[str, dict[str, int]] = {}
     for table in plan.tables:
         rows = sum(files[chunk.file].rows or 0 for chunk in table.chunks)
         tables.setdefault(table.meta.schema, {})[table.meta.table] = rows
-        said = done.table_rows.get(table.meta.schema, {}).get(table.meta.table)
-        if said is not None and said != rows:
-            wrong.append(f"{table.name} has {rows} rows, the dump says {said}")
+        reported = done.table_rows.get(table.meta.schema, {}).get(table.meta.table)
+        if reported is not None and reported != rows:
+            wrong.append(f"{table.name} has {rows} rows, the dump says {reported}")
     if wrong:
         raise InvalidDump(
             f"{source.place} is damaged: {'; '.join(wrong[:5])}{' ...' if len(wrong) > 5 else ''}. Make another backup."

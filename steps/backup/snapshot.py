@@ -167,8 +167,8 @@ def _begin_between_commits(control: Any, workers: list[Any], what: str, *, exact
     first snapshot until after the last, and all that it held before was committed, all see the same.
     """
     started = time.monotonic()
-    patience = GAP_SECONDS / 12
-    halve_at = started + patience
+    gap_timeout = GAP_SECONDS / 12
+    halve_at = started + gap_timeout
     with ThreadPoolExecutor(len(workers)) as pool:
         while True:
             before = _read_log_status(control)
@@ -184,7 +184,7 @@ def _begin_between_commits(control: Any, workers: list[Any], what: str, *, exact
                     "Back up from a secondary (server=secondary), or when less is written."
                 )
             if now > halve_at and len(workers) > 1:
-                halve_at = now + patience
+                halve_at = now + gap_timeout
                 for worker in workers[len(workers) // 2 :]:
                     query(worker, "COMMIT")
                 del workers[len(workers) // 2 :]

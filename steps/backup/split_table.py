@@ -33,13 +33,13 @@ def split_table(
         row_bytes: of it, by the statistics.
         bytes_per_chunk: before compression.
     """
-    wanted = rows_per_chunk(row_bytes, bytes_per_chunk)
-    if MIN_TRUSTED_ROWS <= rows <= wanted:
+    chunk_rows = rows_per_chunk(row_bytes, bytes_per_chunk)
+    if MIN_TRUSTED_ROWS <= rows <= chunk_rows:
         yield source.whole, rows
     elif source.key[0].integer and rows >= MIN_TRUSTED_ROWS:
         yield from _split_by_integers(connection, source, rows, row_bytes, bytes_per_chunk)
     else:
-        yield from _split_by_counting(connection, source, source.whole, wanted)
+        yield from _split_by_counting(connection, source, source.whole, chunk_rows)
 
 
 def can_split(source: TableSource) -> bool:
@@ -64,26 +64,26 @@ def _split_by_integers(
         sql = f"EXPLAIN FORMAT=TRADITIONAL SELECT 1 FROM {source.name}{source.where(keys_of(piece))}"
         return int(query(connection, sql)[0][9] or 0)
 
-    wanted = rows_per_chunk(row_bytes, bytes_per_chunk)
+    chunk_rows = rows_per_chunk(row_bytes, bytes_per_chunk)
     for piece in plan_ranges(IntegerRange(int(low), int(high), rows), row_bytes, bytes_per_chunk, estimate):
-        if piece.span == 1 and piece.rows > 2 * wanted and len(source.key) > 1:
-            yield from _split_by_counting(connection, source, keys_of(piece), wanted)
+        if piece.span == 1 and piece.rows > 2 * chunk_rows and len(source.key) > 1:
+            yield from _split_by_counting(connection, source, keys_of(piece), chunk_rows)
         else:
             yield keys_of(piece), piece.rows
 
 
 def _split_by_counting(
-    connection: Any, source: TableSource, bounds: KeyRange, wanted: int
+    connection: Any, source: TableSource, bounds: KeyRange, chunk_rows: int
 ) -> Iterator[tuple[KeyRange, int]]:
     """Cut a stretch by the whole key, whatever its columns are; one of an unknown order is not cut."""
     left = bounds
     names = ", ".join(value_sql(column) for column in source.key)
     while all(can_split_by(column) for column in source.key):
-        sql = f"SELECT {names} FROM {source.origin}{source.where(left)}{source.order} LIMIT {wanted}, 1"
+        sql = f"SELECT {names} FROM {source.origin}{source.where(left)}{source.order} LIMIT {chunk_rows}, 1"
         found = query(connection, sql)
         if not found:
             break
         edge = tuple(parse_value(column, as_text(value)) for column, value in zip(source.key, found[0], strict=True))
-        yield replace(left, high=edge, inclusive=False), wanted
+        yield replace(left, high=edge, inclusive=False), chunk_rows
         left = replace(left, low=edge)
-    yield left, wanted
+    yield left, chunk_rows

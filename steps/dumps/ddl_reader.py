@@ -168,8 +168,8 @@ def enums_without_empty(sql: str) -> list[str]:
     that it did not know.
     """
     found = [column for line in sql.splitlines()[1:] if (column := _ENUM.match(line))]
-    lacking = [column.group(1) for column in found if "" not in _MEMBER.findall(column.group(2))]
-    return [unquoted(name) for name in lacking]
+    without_empty = [column.group(1) for column in found if "" not in _MEMBER.findall(column.group(2))]
+    return [unquoted(name) for name in without_empty]
 
 
 _GENERATED = re.compile(r"^\s*(`(?:[^`]|``)*`) .*?\bGENERATED ALWAYS AS \(", re.MULTILINE)

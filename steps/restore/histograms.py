@@ -47,13 +47,13 @@ def _create(target: Target, table: TablePlan, wanted: list[Histogram], missing: 
     with target.session(ALTER_TIMEOUT_SECONDS) as connection:
         for (buckets, updated), alike in groupby(sorted(wanted, key=kind), key=kind):
             columns = [each.column for each in alike]
-            said = query(
+            results = query(
                 connection,
                 f"ANALYZE TABLE {name} UPDATE HISTOGRAM ON {', '.join(quoted(column) for column in columns)}"
                 f" WITH {buckets} BUCKETS{' AUTO UPDATE' if updated else ''}",
             )
             # ANALYZE TABLE never fails: it answers with a row for each column.
-            refused = [str(row[3]) for row in said if str(row[2]).lower() == "error"]
+            refused = [str(row[3]) for row in results if str(row[2]).lower() == "error"]
             for column in columns:
                 if reasons := [why for why in refused if len(columns) == 1 or f"'{column}'" in why]:
                     missing.add("histogram", f"{table.name}: {quoted(column)}", "; ".join(reasons))

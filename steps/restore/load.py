@@ -296,9 +296,9 @@ def _run_or_roll_back(
             raise
         nothing_made = state.phase == "aside" and displaced_tables.nothing_displaced(connection, aside)
         if not nothing_made and (why := displaced_tables.reason_to_keep(target, state, plan)):
-            told = ", ".join(f"{schema} in {place}" for schema, place in places.items())
+            where = ", ".join(f"{schema} in {place}" for schema, place in places.items())
             raise type(error)(
-                f"{error} What had been moved aside stays there ({told}), since {why}. To go back by hand: move away "
+                f"{error} What had been moved aside stays there ({where}), since {why}. To go back by hand: move away "
                 f"{state.scope}, RENAME the old tables back, and run column `back` of "
                 f"{restore_state.SCHEMA}.restore_aside for the restore {state.id}."
             ) from error
@@ -348,8 +348,8 @@ def _run_phases(
         and (lost := [each for each in read_missing(connection, state.id) if each.kind not in NOT_VITAL])
         and displaced_tables.read_displaced(connection, state).schemas
     ):
-        told = "; ".join(f"{each}: {each.reason}" for each in lost[:20])
-        raise StepError(f"The server does not take everything, and something else was there before ({told}).")
+        details = "; ".join(f"{each}: {each.reason}" for each in lost[:20])
+        raise StepError(f"The server does not take everything, and something else was there before ({details}).")
     if state.gtids == "wanted":
         taken = load_gtids.take_over(target, plan.instance.gtid_executed)
         restore_state.save_value(connection, state, "gtids", taken)

@@ -107,17 +107,17 @@ def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]
     }
     found: dict[tuple[str, str], None] = {}
 
-    def enter(key: tuple[str, str], path: frozenset[tuple[str, str]]) -> None:
+    def visit(key: tuple[str, str], path: frozenset[tuple[str, str]]) -> None:
         # Those that name it come first; a name that only looks like one may lead in a circle.
         for other, view in views.items():
             named = quoted(key[1]) in view.ddl and (other[0] == key[0] or quoted(key[0]) in view.ddl)
             if named and other not in found and other not in path:
-                enter(other, path | {key})
+                visit(other, path | {key})
         found[key] = None
 
     for key in views:
         if key not in found:
-            enter(key, frozenset())
+            visit(key, frozenset())
     return [(key[0], views[key]) for key in found]
 
 
@@ -188,14 +188,14 @@ def run_statements(
             if isinstance(translate_error(error, "the primary", "root"), Temporary):
                 raise
             taken = False
-            said = f"error {error.errno}" if secret else str(error)
+            detail = f"error {error.errno}" if secret else str(error)
             kind, name = thing or (_KINDS.get(statement.kind, statement.kind), statement.name)
             if missing is not None and kind and refuses_statement(error):
-                missing.add(kind, name, said)
+                missing.add(kind, name, detail)
                 continue
             head = statement.name or " ".join(statement.sql.split())[:80]
             raise StepError(
-                f"The dump's SQL for {what} failed at {head}: {said}. Its rows are loaded as far as the log says; "
+                f"The dump's SQL for {what} failed at {head}: {detail}. Its rows are loaded as far as the log says; "
                 "repair what it needs on the cluster and run the restore again: it goes on here."
             ) from (None if secret else error)
     return taken

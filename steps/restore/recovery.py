@@ -119,8 +119,8 @@ def _check_progress(connection: Any, plan: RecoveryPlan, state: RecoveryState) -
         done = f"began with backup {state.backup}, not {plan.backup.name}"
     elif unwanted := _beyond_backup(connection, plan) - plan.gtids - skipped:
         done = f"has applied {unwanted} already"
-    elif lacking := skipped & plan.gtids:
-        done = f"has left out {lacking}"
+    elif left_out := skipped & plan.gtids:
+        done = f"has left out {left_out}"
     else:
         return
     raise Refused.because([f"the unfinished recovery of this cluster {done}. Run it as before, or use a new cluster"])

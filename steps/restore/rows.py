@@ -204,8 +204,8 @@ def load_rows(
                     except Empty:
                         return
                     statement = statements[chunk.schema, chunk.table]
-                    if (wanted := zones[chunk.schema, chunk.table]) != zone:
-                        query(connection, "SET time_zone = %s", [zone := wanted])
+                    if (table_zone := zones[chunk.schema, chunk.table]) != zone:
+                        query(connection, "SET time_zone = %s", [zone := table_zone])
                     try:
                         load_chunk(
                             connection,
@@ -365,9 +365,9 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
                 query(connection, "ROLLBACK")
                 raise _TooLarge  # some are not shown, and may be about values
             shown, warned = values, len(values)
-        said = [f"{row[2]} ({row[1]})" for row in shown if row[0] != "Note" and row[1] != _DEPRECATED]
+        messages = [f"{row[2]} ({row[1]})" for row in shown if row[0] != "Note" and row[1] != _DEPRECATED]
         cut = [row for row in shown if row[1] == _DATA_TRUNCATED]
-        if said and len(cut) == len(said):
+        if messages and len(cut) == len(messages):
             if statement.counting:
                 raise _EmptyEnum
             counted = _COUNTER in statement.strict
@@ -378,8 +378,10 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
             others = len(shown) - len(cut)  # deprecation warnings and notes: they come first
             if counted and warned - others == int(query(connection, f"SELECT {_COUNTER}")[0][0]):
                 return rows
-        if said:
-            raise RowsRefused(f"Rows of {file} do not go in as they are, and are not committed: {'; '.join(said[:5])}")
+        if messages:
+            raise RowsRefused(
+                f"Rows of {file} do not go in as they are, and are not committed: {'; '.join(messages[:5])}"
+            )
     return rows
 
 

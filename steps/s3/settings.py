@@ -213,9 +213,9 @@ def _keys(given: Mapping[str, str]) -> tuple[str | None, str | None, str | None]
     """Return the static key, its secret and its token, from their variables or a credentials file's content."""
     key, secret = given.get("AWS_ACCESS_KEY_ID"), given.get("AWS_SECRET_ACCESS_KEY")
     if bool(key) != bool(secret):
-        seen, lacking = ("accessKey", "secretKey") if key else ("secretKey", "accessKey")
+        seen, absent = ("accessKey", "secretKey") if key else ("secretKey", "accessKey")
         raise BadParameters(
-            f"The Secret tiphys-s3 has {seen} but no {lacking}; expected both, or neither for a profile or a workload "
+            f"The Secret tiphys-s3 has {seen} but no {absent}; expected both, or neither for a profile or a workload "
             "identity. See docs/s3.md."
         )
     if key:

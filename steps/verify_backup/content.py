@@ -108,9 +108,11 @@ def _tasks(
         found.rows = int(query(connection, f"SELECT COUNT(*) FROM {name}")[0][0])
 
     def check(connection: Any, found: _TableFindings) -> None:
-        said = [(str(row[2]), str(row[3])) for row in query(connection, f"CHECK TABLE {name}")]
-        found.check = said[-1][1] if said else "nothing"
-        if wrong := [text for kind, text in said if kind not in ("status", "note") or (kind, text) == ("status", "")]:
+        messages = [(str(row[2]), str(row[3])) for row in query(connection, f"CHECK TABLE {name}")]
+        found.check = messages[-1][1] if messages else "nothing"
+        if wrong := [
+            text for kind, text in messages if kind not in ("status", "note") or (kind, text) == ("status", "")
+        ]:
             with lock:
                 found.bad.append(f"CHECK TABLE says: {'; '.join(wrong[:3])}")
         elif found.check != "OK":

@@ -82,13 +82,13 @@ def check_objects(bucket: Bucket, folder: str, manifest: Manifest, parallel: int
         with lock:
             bar.advance(size)
 
-    def look(name: str) -> Damage | None:
+    def check_file(name: str) -> Damage | None:
         return check_object(bucket, folder, name, manifest.files[name], there.get(name), advance)
 
     # The largest first: no connection is left alone with a large one at the end.
     names = sorted(manifest.files, key=lambda name: manifest.files[name].size, reverse=True)
     with ThreadPoolExecutor(parallel) as pool:
-        damaged = [damage for damage in pool.map(look, names) if damage]
+        damaged = [damage for damage in pool.map(check_file, names) if damage]
     bar.finish()
     strangers = sorted(set(there) - set(manifest.files) - {MANIFEST})
     took = round(time.monotonic() - started, 3)

@@ -124,7 +124,7 @@ def run_queries(target: Target, questions: Sequence[UserQuery], moment: datetime
 def _run_query(target: Target, question: UserQuery, moment: datetime, timeout: float) -> QueryResult:
     import mysql.connector
 
-    started, said, bad = time.monotonic(), "", ""
+    started, answer_text, bad = time.monotonic(), "", ""
     settings = (
         f"SET SESSION transaction_read_only=1, time_zone='+00:00', {NO_CLIENT_LIMITS}, "
         f"max_execution_time={max(1, round(timeout * 1000))}, lock_wait_timeout={max(1, round(timeout))}"
@@ -136,7 +136,7 @@ def _run_query(target: Target, question: UserQuery, moment: datetime, timeout: f
             rows, bad = _rows(connection, question.sql)
             if time.monotonic() - started >= timeout:
                 bad = f"no answer within {timeout:g} s"  # an interrupted SLEEP() answers 1
-            said = format_answer(rows)
+            answer_text = format_answer(rows)
             bad = bad or mismatch(question.expect, rows, moment)
         except mysql.connector.Error as error:
             late = time.monotonic() - started >= timeout
@@ -145,7 +145,7 @@ def _run_query(target: Target, question: UserQuery, moment: datetime, timeout: f
             bad = f"no answer within {timeout:g} s" if late else f"the server refused it: {error}"
     took = time.monotonic() - started
     log("query-checked", name=question.name, good=not bad, why=bad, seconds=round(took, 3))
-    return QueryResult(question.name, question.sql, question.expect, said, bad, round(took, 3))
+    return QueryResult(question.name, question.sql, question.expect, answer_text, bad, round(took, 3))
 
 
 def _rows(connection: Any, sql: str) -> tuple[list[tuple[Any, ...]], str]:

@@ -202,8 +202,8 @@ def _answers_in_short(checks: DataResult | None) -> list[str]:
     answers = checks.answers if checks else ()
     wrong = [one.name for one in answers if one.bad]
     verb = "is" if len(wrong) == 1 else "are"
-    said = f"{len(wrong)} of {len(answers)} queries {verb} not answered as expected ({join_names(wrong, 3)})"
-    return [said] if wrong else []
+    message = f"{len(wrong)} of {len(answers)} queries {verb} not answered as expected ({join_names(wrong, 3)})"
+    return [message] if wrong else []
 
 
 def _over_budget(order: VerificationRequest, rto: float | None) -> list[str]:
@@ -272,11 +272,11 @@ def _passed_checks(order: VerificationRequest, objects: ObjectsResult | None, ch
     if checks and not any(table.bad for table in checks.tables):
         same = sum(table.same for table in checks.tables)
         rows = sum(table.rows for table in checks.tables)
-        said = f"All {len(checks.tables):,} tables have their rows ({rows:,}) and pass CHECK TABLE"
+        message = f"All {len(checks.tables):,} tables have their rows ({rows:,}) and pass CHECK TABLE"
         chunks = sum(table.chunks for table in checks.tables)
         if same:
-            said += f"; the bytes of {same:,} of {chunks:,} chunks were read out of them again and are the backup's"
-        found.append(f"{said}.")
+            message += f"; the bytes of {same:,} of {chunks:,} chunks were read out of them again and are the backup's"
+        found.append(f"{message}.")
     if checks and not any(kind.bad for kind in checks.kinds):
         counted = ", ".join(format_count(kind) for kind in checks.kinds if kind.expected)
         found.append(f"The same objects are there: {counted or 'none were in the backup'}.")
