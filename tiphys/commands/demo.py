@@ -140,7 +140,8 @@ def _deploy_and_drill(runs: Runs, rows: int, fault: str) -> None:
             say(comments[event])
 
     with stage("4. Running a failover drill, started by a webhook"):
-        report, page = runs.drill({"cluster": CLUSTER, "fault": fault}, comment)
+        values = {"cluster": CLUSTER, "fault": fault, "steady-seconds": "1", "settle-seconds": "1"}
+        report, page = runs.drill(values, comment)
     print_result(report, page)
     if report["verdict"] != "PASS":
         raise click.ClickException(f"the drill did not pass: {next(iter(report['reasons']), report['sentence'])}")
