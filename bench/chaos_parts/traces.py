@@ -17,7 +17,7 @@ from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
 from tiphys.local.api.errors import ApiError
 
 MARK = "tiphys.dev/"
-LASTING = ("tiphys.dev/created-with", "tiphys.dev/rebooted-at", "tiphys.dev/about")
+LASTING = ("tiphys.dev/created-with", "tiphys.dev/rebooted-at", "tiphys.dev/about", "tiphys.dev/cluster-selector")
 """Annotations of clusters and templates that are no drill's."""
 MAY_NAME_IT = ("events", "workflows", "workflowtaskresults")
 """Kinds whose objects tell of a drill for ever: what happened, and the run itself."""
