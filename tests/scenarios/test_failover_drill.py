@@ -249,6 +249,7 @@ def test_the_kill_switch_stops_a_drill_that_is_under_way(platform: Platform, who
     assert report["verdict"] == "ABORTED" and "kill switch" in " ".join(report["reasons"])
 
 
+@pytest.mark.soak
 def test_what_a_terminated_drill_leaves_behind_is_reaped(platform: Platform, whole: str) -> None:
     name = platform.submit("failover-drill", cluster=whole, fault="switchover", steady_seconds=1, settle_seconds=120)
     eventually("the drill has hit", lambda: " fault-took-effect " in platform.tiphys("logs", name).stdout)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
 from platform_run import Platform
 from test_failover_drill import eventually
 from whole_cluster import topology, until_whole
 
 
+@pytest.mark.soak
 def test_every_member_is_a_primary_until_the_lifetime_is_over(platform: Platform, demo: str) -> None:
     before = until_whole(platform, demo).primary
     assert before is not None

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
 from platform_run import Platform, older_version
 from whole_cluster import until_whole
 
 from tiphys.local.mysql.packages import find
 
 
+@pytest.mark.soak
 def test_every_server_and_router_gets_the_version_and_no_write_is_lost(platform: Platform, demo: str) -> None:
     until_whole(platform, demo)
     kube, new = platform.kube, find().version

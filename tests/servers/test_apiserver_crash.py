@@ -21,6 +21,7 @@ from tiphys.local.apiserver.store import Store
 SPACE = "default"
 
 
+@pytest.mark.soak
 async def test_no_acknowledged_write_is_lost_when_it_is_killed(tmp_path: Path) -> None:
     server = ApiServerProcess(tmp_path)
     server.start()

@@ -123,6 +123,7 @@ def test_a_working_stream_is_kept_while_no_member_answers_new_connections(shop):
         archived(shop, write(shop))
 
 
+@pytest.mark.soak
 def test_a_member_that_is_slow_to_send_gets_more_time(shop, monkeypatch, logged):
     monkeypatch.setattr(stream, "SILENCE_SECONDS", 0.05)  # less than between two heartbeats
     with shop.archiving():
@@ -139,6 +140,7 @@ def test_a_corrupt_event_is_named_and_taken_from_another_member(shop, group, log
     assert_holds_once(shop.archive, shop.executed())
 
 
+@pytest.mark.soak
 def test_corruption_of_the_only_copy_is_told_once_and_its_advice_works(shop, logged):
     shop.addresses = {f"{shop.name}-0": shop.primary.address}
     write(shop)
@@ -180,6 +182,7 @@ def test_a_failure_of_s3_is_not_blamed_on_the_member(shop, group, proxy):
     assert archived(shop, gtids) != 0
 
 
+@pytest.mark.soak
 def test_the_upload_of_a_killed_archiver_is_removed(shop):
     client, bucket = shop.bucket.client, shop.bucket.name
     abandoned, ahead = shop.archive.new_file_key(1), shop.archive.new_file_key(2)
@@ -191,6 +194,7 @@ def test_the_upload_of_a_killed_archiver_is_removed(shop):
     assert [one["Key"] for one in uploads] == [ahead]
 
 
+@pytest.mark.soak
 def test_two_archivers_say_so_and_store_nothing_twice(shop, logged):
     with shop.archiving(max_lag=0.5), shop.archiving(max_lag=0.5):
         for _ in range(10):

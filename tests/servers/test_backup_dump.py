@@ -355,6 +355,7 @@ def test_a_block_that_is_too_long_for_the_server_is_read_in_halves(
     assert query(connection, "CHECKSUM TABLE wide.wide") == before
 
 
+@pytest.mark.soak
 def test_a_row_as_long_as_the_server_takes_is_written(server: Server, bucket: Bucket, connection: Any) -> None:
     limit = query(connection, "SELECT @@max_allowed_packet")[0][0]
     query(connection, "CREATE SCHEMA huge")

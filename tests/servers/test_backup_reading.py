@@ -271,6 +271,7 @@ def test_a_slow_backup_keeps_its_lock(slow: Any, bucket: Bucket, monkeypatch: py
     assert made.rows == 20
 
 
+@pytest.mark.soak
 def test_a_step_that_is_killed_leaves_no_backup(slow: Any, bucket: Bucket) -> None:
     before, known = set(bucket.keys("backups/")), finished_backups(bucket)
     process = start(bucket, "slow", "--rate", "1")

@@ -197,6 +197,7 @@ def run_bus(kube: Kube) -> str:
     return str(live["metadata"]["uid"])
 
 
+@pytest.mark.soak
 def test_a_bus_whose_volumes_change_is_replaced_and_this_is_told_first(kube: Kube) -> None:
     def uids() -> dict[str, str]:
         wanted = [argo("EventBus", "default"), argo("EventSource", "runbooks"), argo("Sensor", "runbooks")]

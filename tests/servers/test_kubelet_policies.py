@@ -113,6 +113,7 @@ class Far:
         return found
 
 
+@pytest.mark.soak
 async def test_a_pod_is_cut_off_in_silence_whoever_restarts_and_goes_on_where_it_was(
     platform: Cluster, tmp_path: Path
 ) -> None:

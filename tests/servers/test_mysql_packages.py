@@ -209,6 +209,7 @@ def test_every_program_runs() -> None:
         mysql.command("nothing-like-it")
 
 
+@pytest.mark.soak
 def test_two_processes_make_one_template_and_copies_have_no_identity(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

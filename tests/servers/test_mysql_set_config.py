@@ -340,6 +340,7 @@ def test_a_run_that_was_killed_is_undone_by_its_exit_handler(pods: Pods, monkeyp
     assert everything(pods) == before
 
 
+@pytest.mark.soak
 def test_a_static_setting_comes_with_a_rolling_restart_and_goes_only_to_those_that_lack_it(pods: Pods) -> None:
     old = primary(pods.kube)
     done = run("back_log=200; max_connections=222")

@@ -34,6 +34,7 @@ def rows(server: Any, statement: str) -> list[Any]:
         connection.close()
 
 
+@pytest.mark.soak
 def test_a_blocked_group_of_real_servers_takes_writes_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     addresses = [f"{own_subnet(73)}.{n + 1}" for n in range(3)]
     admin = Account(ROOT.user, ROOT.password)
