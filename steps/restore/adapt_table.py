@@ -13,6 +13,7 @@ _PLACE = re.compile(
     r"""|\bTABLESPACE\s*=?\s*`(?:[^`]|``)*`"""
     r"""|\b(?:DATA|INDEX)\s+DIRECTORY\s*=\s*'(?:[^'\\]|''|\\.)*'"""
 )
+_ENGINE = re.compile(r"""(?P<kept>'(?:[^'\\]|''|\\.)*')|(?P<engine>\bENGINE=\w+)| ROW_FORMAT=FIXED\b""")
 _KEY = "  `my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE,\n  PRIMARY KEY (`my_row_key`),\n"
 
 
@@ -20,6 +21,19 @@ def without_place(sql: str) -> str:
     """Return a CREATE TABLE statement without tablespaces and folders: the new server has its own."""
     columns, end, options = sql.rpartition("\n)")
     return columns + end + _PLACE.sub(lambda found: found.group("kept") or "", options)
+
+
+def needs_innodb(table: TablePlan) -> bool:
+    """Tell whether a table has to change its engine: a group creates tables of any, but takes rows for InnoDB only."""
+    return table.shape.engine.lower() != "innodb" and any(chunk.data_bytes for chunk in table.chunks)
+
+
+def for_target(table: TablePlan, sql: str) -> str:
+    """Return a statement of a table's definition as the restore runs it."""
+    columns, end, options = without_place(sql).rpartition("\n)")
+    if needs_innodb(table):
+        options = _ENGINE.sub(lambda found: "ENGINE=InnoDB" if found["engine"] else found["kept"] or "", options)
+    return columns + end + options
 
 
 def needs_own_key(table: TablePlan) -> bool:

@@ -173,12 +173,6 @@ def check_tables(tables: list[TablePlan], invisible_key: bool) -> None:
     """
     for table in tables:
         load_statement(table.meta)
-    foreign = [f"{table.name} ({table.shape.engine})" for table in tables if table.shape.engine.lower() != "innodb"]
-    if foreign:
-        raise Refused(
-            f"A group takes InnoDB tables only, and the backup has others: {_join(foreign)}. Nothing was changed. "
-            "Restore the other schemas (schemas=a,b), or convert the tables and make a new backup."
-        )
     keyless = [table.name for table in tables if not table.shape.has_key and any(c.data_bytes for c in table.chunks)]
     if keyless and not invisible_key:
         raise Refused(

@@ -10,10 +10,10 @@ from typing import Any
 from steps.dumps.ddl_reader import Statement, statements
 from steps.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
 from steps.errors import StepError, Temporary
-from steps.log import log
+from steps.log import Progress, log
 from steps.mysql.connection import query, quoted, refuses_statement, translate_error
 from steps.restore.adapt_program import with_reads_sql_data, without_version_comment
-from steps.restore.adapt_table import needs_own_key, with_invisible_key, without_place
+from steps.restore.adapt_table import for_target, needs_innodb, needs_own_key, with_invisible_key
 from steps.restore.indexes import DeferredIndexes
 from steps.restore.missing import MissingObjects
 from steps.restore.rows import SQL_MODE
@@ -37,6 +37,7 @@ def create_tables(
         invisible_key: give tables without a key an invisible primary key.
     """
     run_statements(connection, "@.sql", statements(plan.before))
+    bar = Progress("tables", len(plan.tables), "tables")
     for schema in plan.schemas:
         run_statements(connection, schema.name, (s for s in statements(schema.ddl) if _CREATE_SCHEMA.match(s.sql)))
         query(connection, f"USE {quoted(schema.name)}")
@@ -44,11 +45,15 @@ def create_tables(
             own_key = invisible_key and needs_own_key(table)
             generate = invisible_key and not own_key and not table.shape.has_key
             query(connection, f"SET SESSION sql_generate_invisible_primary_key={int(generate)}")
-            todo = [replace(each, sql=without_place(each.sql)) for each in indexes.without(table)]
+            if needs_innodb(table):
+                log("table-converted", table=table.name, engine=table.shape.engine)
+            todo = [replace(each, sql=for_target(table, each.sql)) for each in indexes.without(table)]
             if own_key:
                 todo = [replace(each, sql=with_invisible_key(each.sql)) for each in todo]
             run_statements(connection, table.name, todo, missing, ("table", table.name))
+            bar.advance(1)
         query(connection, "SET SESSION sql_generate_invisible_primary_key=0")
+    bar.finish()
 
 
 def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:

@@ -115,6 +115,8 @@ def _tasks(
         ]:
             with lock:
                 found.bad.append(f"CHECK TABLE says: {'; '.join(wrong[:3])}")
+        elif not size and [kind for kind, _ in messages] == ["note"]:
+            found.check = "not supported"  # by engines such as MEMORY, which only empty tables keep
         elif found.check != "OK":
             with lock:
                 found.bad.append(f"CHECK TABLE ends with {found.check}, not with OK")

@@ -13,7 +13,7 @@ from steps.dumps.metadata import RestorePlan, SchemaPlan
 from steps.dumps.row_reader import SESSION_SQL
 from steps.mysql.connection import query, quoted, refuses_statement, unquoted
 from steps.restore.adapt_program import with_reads_sql_data
-from steps.restore.adapt_table import without_place
+from steps.restore.adapt_table import for_target
 
 SHOWN = 100
 """Characters that are shown of each of two texts that differ, from a little before the difference."""
@@ -72,7 +72,7 @@ def _objects(schema: SchemaPlan) -> Iterator[tuple[str, str, list[Statement]]]:
         for (kind, full), made in groupby(programs, key=lambda s: (s.kind, s.name)):
             yield kind, unquoted(full.removeprefix(f"{quoted(schema.name)}.")), list(made)
     for table in schema.tables:
-        yield "table", table.meta.table, [Statement(without_place(s.sql)) for s in statements(table.ddl)]
+        yield "table", table.meta.table, [Statement(for_target(table, s.sql)) for s in statements(table.ddl)]
     for view in schema.views:
         yield "view", view.name.removeprefix(f"{schema.name}."), list(statements(view.ddl))
 

@@ -143,6 +143,30 @@ def test_what_random_schemas_once_lost_comes_back(admin: Any, bucket: Bucket) ->
     assert query(admin, "SHOW COLUMNS FROM my_shop.below LIKE 'label'")[0][2] == "YES", "nullable, as in strict mode"
 
 
+def test_tables_of_other_engines_come_back_into_a_group(admin, bucket):
+    comment = "ENGINE=MyISAM ROW_FORMAT=FIXED"
+    for statement in (
+        "CREATE SCHEMA old",
+        "CREATE TABLE old.cache (id INT PRIMARY KEY) ENGINE=MEMORY",
+        f"CREATE TABLE old.filled (id INT PRIMARY KEY) ENGINE=MyISAM ROW_FORMAT=FIXED COMMENT '{comment}'",
+        "CREATE TABLE old.unused (id INT) ENGINE=MyISAM",
+        "SET sql_log_bin = OFF",  # as rows from before the server joined a group
+        "INSERT INTO old.filled VALUES (7)",
+        "SET sql_log_bin = ON",
+    ):
+        query(admin, statement)
+    wait_for_a_free_name()
+    backup, _ = back_up(alone(MEMBER), ROOT, bucket, "tiphys", Selection(("old",)), parallel=2)
+    clear(admin)
+    source = S3Source(bucket, backup_prefix(backup.name))
+    assert restore_from(source, Target(MEMBER, ROOT), name=backup.name, only=["old"]).verdict == "complete"
+    tables = "SELECT engine, table_comment FROM information_schema.tables WHERE table_schema = 'old'"
+    assert query(admin, f"{tables} ORDER BY table_name") == [("MEMORY", ""), ("InnoDB", comment), ("MyISAM", "")]
+    assert query(admin, "SELECT id FROM old.filled") == [(7,)]
+    with session(MEMBER, 3306, ROOT) as connection:
+        assert compare_definitions(connection, read_plan(source)) == {}
+
+
 @pytest.mark.soak
 @pytest.mark.parametrize("number", range(ROUNDS))
 def test_random_schemas_come_back(admin: Any, bucket: Bucket, number: int) -> None:
