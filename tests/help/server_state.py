@@ -110,13 +110,14 @@ def _read_rows(cursor: Any, table: str) -> dict[str, Any]:
 
 
 def as_restored(source: State) -> State:
-    """Return a state with the declaration that functions get where log_bin_trust_function_creators is OFF."""
-    return {
-        key: {**row, "sql_data_access": "READS SQL DATA"}
-        if key[-1] == "FUNCTION" and row.get("is_deterministic") == "NO" and row["sql_data_access"] != "NO SQL"
-        else row
-        for key, row in source.items()
-    }
+    """Return a state with the changes that a correct restore makes."""
+    state = {key: dict(row) for key, row in source.items()}
+    for key, row in state.items():
+        if key[-1] == "FUNCTION" and row.get("is_deterministic") == "NO" and row["sql_data_access"] != "NO SQL":
+            row["sql_data_access"] = "READS SQL DATA"  # where log_bin_trust_function_creators is OFF
+        if expression := row.get("partition_expression"):
+            row["partition_expression"] = expression.replace('"', "`")  # the source may have had ANSI_QUOTES
+    return state
 
 
 def differences(source: State, restored: State) -> list[str]:
