@@ -63,6 +63,11 @@ class TablePlan:
         """Schema and table, for people."""
         return f"{self.meta.schema}.{self.meta.table}"
 
+    @property
+    def data_bytes(self) -> int:
+        """Size of its rows, uncompressed."""
+        return sum(chunk.data_bytes for chunk in self.chunks)
+
 
 @dataclass(frozen=True)
 class ViewPlan:
@@ -138,6 +143,11 @@ class RestorePlan:
     def chunks(self) -> list[ChunkFile]:
         """All chunks."""
         return [chunk for table in self.tables for chunk in table.chunks]
+
+    @property
+    def data_bytes(self) -> int:
+        """Size of its rows, uncompressed."""
+        return sum(chunk.data_bytes for chunk in self.chunks)
 
 
 class _MetadataReader:

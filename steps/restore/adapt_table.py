@@ -25,7 +25,7 @@ def without_place(sql: str) -> str:
 
 def needs_innodb(table: TablePlan) -> bool:
     """Tell whether a table has to change its engine: a group creates tables of any, but takes rows for InnoDB only."""
-    return table.shape.engine.lower() != "innodb" and any(chunk.data_bytes for chunk in table.chunks)
+    return table.shape.engine.lower() != "innodb" and table.data_bytes > 0
 
 
 def for_target(table: TablePlan, sql: str) -> str:

@@ -22,7 +22,7 @@ JOIN_SECONDS = 900.0
 def is_worth_cloning(plan: RestorePlan, replayed: int = 0) -> bool:
     """Tell whether a backup, with so many transactions of the binlog archive, is large enough."""
     transactions = replayed + len(plan.tables) + len(plan.chunks)
-    return transactions >= MIN_TRANSACTIONS or sum(chunk.data_bytes for chunk in plan.chunks) >= MIN_BYTES
+    return transactions >= MIN_TRANSACTIONS or plan.data_bytes >= MIN_BYTES
 
 
 def can_start_alone(kube: Kube, cluster: str) -> bool:

@@ -101,7 +101,7 @@ class DeferredIndexes:
     def of(self, table: TablePlan) -> SplitDefinition:
         """Return what of a table waits."""
         sql = create_table(table.ddl) or ""
-        if sum(chunk.data_bytes for chunk in table.chunks) < self._smallest:
+        if table.data_bytes < self._smallest:
             return SplitDefinition(sql)
         return split_definition(sql, self._referenced.get((table.meta.schema, table.meta.table), ()))
 
@@ -120,7 +120,7 @@ def add_indexes(
     """
     todo = [(table, waiting) for table in plan.tables if (waiting := indexes.of(table)).keys]
     # The largest first: no connection is left alone with a large one at the end.
-    todo.sort(key=lambda pair: sum(chunk.data_bytes for chunk in pair[0].chunks), reverse=True)
+    todo.sort(key=lambda pair: pair[0].data_bytes, reverse=True)
     if not todo:
         return
     with ThreadPoolExecutor(parallel) as pool:

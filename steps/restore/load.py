@@ -173,7 +173,7 @@ def check_tables(tables: list[TablePlan], invisible_key: bool) -> None:
     """
     for table in tables:
         load_statement(table.meta)
-    keyless = [table.name for table in tables if not table.shape.has_key and any(c.data_bytes for c in table.chunks)]
+    keyless = [table.name for table in tables if not table.shape.has_key and table.data_bytes > 0]
     if keyless and not invisible_key:
         raise Refused(
             f"A group refuses rows of tables without a primary key (error 3098): {_join(keyless)}. Nothing was "

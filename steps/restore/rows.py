@@ -246,7 +246,7 @@ class _SharedProgress:
     """A progress bar that threads share."""
 
     def __init__(self, plan: RestorePlan, left: Mapping[str, int]) -> None:
-        self._bar = Progress("rows", sum(chunk.data_bytes for chunk in plan.chunks), "bytes")
+        self._bar = Progress("rows", plan.data_bytes, "bytes")
         self._bar.done = sum(left.get(chunk.file, chunk.data_bytes) for chunk in plan.chunks)
         self._lock = threading.Lock()
         self.finish = self._bar.finish

@@ -69,7 +69,7 @@ def compare_tables(target: Target, plan: RestorePlan, manifest: Manifest, parall
     """
     found = {table.name: _TableFindings() for table in plan.tables}
     lock = threading.Lock()
-    bar = Progress("tables", sum(chunk.data_bytes for chunk in plan.chunks), "bytes")
+    bar = Progress("tables", plan.data_bytes, "bytes")
 
     def advance(size: int) -> None:
         with lock:
@@ -102,7 +102,7 @@ def _tasks(
     table: TablePlan, manifest: Manifest, lock: threading.Lock, advance: Callable[[int], None]
 ) -> Iterable[_Task]:
     name = f"{quoted(table.meta.schema)}.{quoted(table.meta.table)}"
-    size = sum(chunk.data_bytes for chunk in table.chunks)
+    size = table.data_bytes
 
     def count(connection: Any, found: _TableFindings) -> None:
         found.rows = int(query(connection, f"SELECT COUNT(*) FROM {name}")[0][0])
