@@ -65,6 +65,11 @@ def test_the_newest_words_are_short() -> None:
     assert newest([EXECUTOR]) is None and newest([]) is None
 
 
+def test_a_step_that_cannot_reach_s3_is_waiting() -> None:
+    line = '{"event": "s3-request-retried", "failed_attempts": 2, "reason": "S3 bucket b: cannot list"}'
+    assert newest([line]) == ("waits", "retries: S3 bucket b: cannot list")
+
+
 def test_at_80_columns_one_reads_what_is_waited_for() -> None:
     workflow = run(STEPS, {"id": "deploy", "phase": "Running", "boundaryID": "wf"})
     console = Console(width=80, record=True, file=io.StringIO())

@@ -15,6 +15,8 @@ _PROGRESS = ("progress-reported", "progress")
 _FAILURES = ("step-failed", "failed", "step-crashed", "crashed")
 _BLOCKED = ("pod-stuck", "stuck", "eviction-blocked", "held")
 
+_RETRIES = ("s3-request-retried", "restore-interrupted")
+
 # Argo's executor runs the step's command in the same container, and marks each line of its own by `argo`; after the
 # end of a command that failed it prints the exit status (Argo Workflows, cmd/argoexec/commands, root.go, emissary.go).
 _EXECUTOR = re.compile(r"time=\S+ level=\w+ msg=.* argo=true( .*)?")
@@ -56,6 +58,8 @@ def newest(lines: Iterable[str]) -> StepMessage | None:
         return StepMessage(WAITS, f"waits: {missing}")
     if fields.get("event") in _BLOCKED:
         return StepMessage(WAITS, f"pod {fields.get('pod')}: {fields.get('why')}")
+    if fields.get("event") in _RETRIES:
+        return StepMessage(WAITS, f"retries: {fields.get('reason')}")
     if fields.get("event") in _PROGRESS:
         return StepMessage(PROGRESS, progress(fields))
     return StepMessage("", readable(own[-1]))
