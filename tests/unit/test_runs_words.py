@@ -70,6 +70,11 @@ def test_a_step_that_cannot_reach_s3_is_waiting() -> None:
     assert newest([line]) == ("waits", "retries: S3 bucket b: cannot list")
 
 
+def test_a_game_day_tells_where_its_drill_is() -> None:
+    line = '{"event": "drill-running", "number": 3, "run": "day-03-crash", "at": "drill-preflight", "seconds": 5}'
+    assert newest([line]) == ("waits", "day-03-crash: drill-preflight")
+
+
 def test_at_80_columns_one_reads_what_is_waited_for() -> None:
     workflow = run(STEPS, {"id": "deploy", "phase": "Running", "boundaryID": "wf"})
     console = Console(width=80, record=True, file=io.StringIO())

@@ -58,6 +58,8 @@ def newest(lines: Iterable[str]) -> StepMessage | None:
         return StepMessage(WAITS, f"waits: {missing}")
     if fields.get("event") in _BLOCKED:
         return StepMessage(WAITS, f"pod {fields.get('pod')}: {fields.get('why')}")
+    if fields.get("event") == "drill-running":
+        return StepMessage(WAITS, f"{fields.get('run')}: {fields.get('at')}")
     if fields.get("event") in _RETRIES:
         return StepMessage(WAITS, f"retries: {fields.get('reason')}")
     if fields.get("event") in _PROGRESS:
