@@ -29,7 +29,7 @@ from steps.report.verdict import count
 from steps.termination import stop_on_sigterm
 from steps.workload.app_endpoint import app_url as app_url_option
 from steps.workload.app_endpoint import app_verify_tls as app_verify_tls_option
-from steps.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
+from steps.workload.measure import RESTART_INTERVAL_SECONDS, MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
 
 NAME = "rolling-restart"
 """Also the `fault` in the cluster's lock."""
@@ -228,7 +228,13 @@ def rolling_restart(
     try:
         if measure:
             run.writes = WorkloadMeasurement(
-                kube, cluster, credentials, workflow, app_endpoint=app_endpoint, stop_reason=stop_reason
+                kube,
+                cluster,
+                credentials,
+                workflow,
+                app_endpoint=app_endpoint,
+                stop_reason=stop_reason,
+                interval=RESTART_INTERVAL_SECONDS,
             )
         with run.writes or nullcontext():
             _restart_and_measure(kube, cluster, credentials, options, workflow, run, stop_reason)

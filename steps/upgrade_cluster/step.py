@@ -37,7 +37,7 @@ from steps.upgrade_cluster.plan import Plan
 from steps.upgrade_cluster.preflight import UpgradeRequest, parse_request, preflight
 from steps.upgrade_cluster.roll import RollingUpgrade
 from steps.upgrade_cluster.rollback import NAME, try_rollback
-from steps.workload.measure import MeasuredImpact, WorkloadMeasurement
+from steps.workload.measure import RESTART_INTERVAL_SECONDS, MeasuredImpact, WorkloadMeasurement
 
 if TYPE_CHECKING:
     from steps.dumps.catalog import Catalog
@@ -229,7 +229,9 @@ def upgrade_cluster(
     )
     try:
         if measure:
-            run.writes = WorkloadMeasurement(kube, cluster, credentials, workflow, stop_reason=stop_reason)
+            run.writes = WorkloadMeasurement(
+                kube, cluster, credentials, workflow, stop_reason=stop_reason, interval=RESTART_INTERVAL_SECONDS
+            )
         with run.writes or nullcontext():
             _upgrade_or_roll_back(roll, run, lock, stop_reason)
     except Temporary:

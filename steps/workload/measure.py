@@ -39,6 +39,8 @@ from steps.workload.verification import Verification, verify
 from steps.workload.write_clients import ClientHistory, ClientRecord, Endpoint, WorkloadClients
 
 INTERVAL_SECONDS = 0.02
+RESTART_INTERVAL_SECONDS = 0.1
+"""A restarted member is away for minutes, and must then apply all that the clients wrote meanwhile."""
 WRITERS = 4
 STEADY_SECONDS = 2.0
 """How long every write must succeed before anything is done: the normal spacing is measured in it."""
@@ -146,6 +148,7 @@ class WorkloadMeasurement:
         run: names the rows; the workflow's name.
         app_endpoint: the application whose users are watched, or None.
         stop_reason: asked while a steady state is waited for; a text ends that.
+        interval: seconds from one write of a client to its next.
     """
 
     def __init__(
@@ -157,6 +160,7 @@ class WorkloadMeasurement:
         *,
         app_endpoint: AppEndpoint | None = None,
         stop_reason: Callable[[], str] = lambda: "",
+        interval: float = INTERVAL_SECONDS,
     ) -> None:
         self._kube, self._cluster, self._credentials, self._run = kube, cluster, credentials, run
         self._stop_reason, self._app_endpoint = stop_reason, app_endpoint
@@ -167,9 +171,7 @@ class WorkloadMeasurement:
         self._steady_from = 0.0
         self._running = self._ledger_cleared = False
         endpoint = Endpoint(kube.service_address(cluster), ROUTER_RW_PORT, credentials)
-        self._ledger = WorkloadClients(
-            run, endpoint, None, self._clock, interval=INTERVAL_SECONDS, writers=WRITERS, readers=0
-        )
+        self._ledger = WorkloadClients(run, endpoint, None, self._clock, interval=interval, writers=WRITERS, readers=0)
 
     def __enter__(self) -> WorkloadMeasurement:
         """Start the clients, and return once every write has succeeded for a while.
