@@ -13,8 +13,9 @@ from steps.mysql.old_volumes import MOST_SERVERS, leftover_claims
 from steps.mysql.waiting import ClusterSnapshot, wait_until
 from steps.restore.rows import Target
 
-MIN_BYTES, MIN_TRANSACTIONS = 32 << 20, 10_000
-"""Below both, replicating is done sooner than the restart that follows each clone."""
+MIN_BYTES, MIN_TRANSACTIONS = 1 << 30, 500_000
+"""Below both, replicating is expected to be done sooner. Oracle's operator (9.1.0-2.2.2) takes over two minutes to add
+two clones of even a tiny server: it looks at new pods every 30 s, joins one at a time, and each restarts."""
 JOIN_SECONDS = 900.0
 """For each new server to start and join, besides the time for its copy."""
 

@@ -52,7 +52,7 @@ class FindBackupOutputs:
     "--clone",
     type=click.Choice(["auto", "always", "never"]),
     default="auto",
-    help="Load one server and let the others clone it, which is faster for large backups. auto: from 32 MiB of rows.",
+    help="Load one server and let the others clone it, which is faster for large backups. auto: from 1 GiB of rows.",
 )
 def find_backup(
     namespace: str,

@@ -121,7 +121,7 @@ spec:
         description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
         value: "600"
       - name: clone
-        description: 'New cluster: load one server and let the others clone it, which is faster for large backups. auto: from 32 MiB of rows.'
+        description: 'New cluster: load one server and let the others clone it, which is faster for large backups. auto: from 1 GiB of rows.'
         enum:
           - auto
           - always
