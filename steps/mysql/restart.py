@@ -35,8 +35,9 @@ from steps.mysql.waiting import OPERATOR_SECONDS, ClusterSnapshot, read_cluster,
 UNRECOVERABLE_SECONDS = 20.0
 """How long a pod has to be unrecoverable before it is given up: a registry may be down for a moment."""
 NOT_LOWEST_VERSION = "not the lowest version in the group"
-"""How group replication refuses a primary that is newer than another member (9.7.4): in an upgrade to another series
-the last old member cannot hand over before it goes."""
+NEWER_PRIMARY_REFUSALS = (NOT_LOWEST_VERSION, "version that is greater than the one of some of the members")
+"""How 8.4.2 and 9.7.4, and how 8.0.33, refuse a primary that is newer than another member: the last old member of an
+upgrade cannot hand over before it goes. All refusals of a switchover have the same error number."""
 STABLE_TIMEOUT = 60.0
 """How long, between two servers, the group is given to be whole and every pod to be ready."""
 EVICTION_SECONDS = 60.0
@@ -266,7 +267,7 @@ class _RollingRestart:
         try:
             move_primary(self._kube, self._cluster, new_primary, self._credentials, running_seconds=TRANSACTION_SECONDS)
         except StepError as error:
-            if NOT_LOWEST_VERSION not in str(error):
+            if not any(refusal in str(error) for refusal in NEWER_PRIMARY_REFUSALS):
                 raise
             # As it leaves in good order, the group elects another at once.
             log("primary-switch-failed", pod=new_primary, was=old_primary, why=str(error))

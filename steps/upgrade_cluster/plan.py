@@ -76,6 +76,8 @@ class Plan:
         for pod in self.order:
             if len(self.images) == 1:
                 lines.append(outage_notice(pod))
+            elif pod == self.primary and self.path.back is Back.COPY:
+                lines.append(f"let the group elect a primary when {pod} leaves: MySQL refuses to switch to a newer one")
             elif pod == self.primary and len(self.order) > 1:
                 lines.append(f"switch the primary from {pod} to the best of the others")
             elif pod == self.primary:

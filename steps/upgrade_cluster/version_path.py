@@ -87,7 +87,7 @@ def upgrade_path(current: Version, target: Version) -> Path:
             current=current,
             target=target,
             refused=f"{current} to {target} is a downgrade, and data files go back only within one LTS series of "
-            f"MySQL: back it up (runbook backup) and restore it into a new cluster of version {target}",
+            f"MySQL: restore a backup made by {target.major}.{target.minor} or older into a new cluster of {target}",
             back=Back.COPY,
         )
     if between := [series for series in LTS if current.series < series < target.series]:

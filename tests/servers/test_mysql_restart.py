@@ -219,6 +219,26 @@ def test_a_server_alone_is_ended_by_sql_and_one_that_was_restarted_is_left_alone
     assert primary(kubelet.kube) == old
 
 
+@pytest.mark.parametrize(
+    "refusal",
+    [
+        pytest.param("has a version that is greater than the one of some of the members in the group.", id="8.0.33"),
+        pytest.param("is not the lowest version in the group.", id="8.4.2", marks=pytest.mark.soak),
+    ],
+)
+def test_a_primary_that_may_not_hand_over_to_a_newer_member_leaves_it_to_an_election(kubelet, monkeypatch, refusal):
+    def refuse(*_, **__):
+        raise StepError(f"The appointed primary member {refusal}")
+
+    monkeypatch.setattr(core, "move_primary", refuse)
+    old = primary(kubelet.kube)
+    upgraded = dict.fromkeys(set(kubelet.servers) - {old}, "another life")
+    note(kubelet.kube)
+    told = run(kubelet, RestartOptions(Method.SERVER, original_identities=upgraded))
+    assert [each.kind for each in told] == ["switching", "restarting", "restarted"]
+    assert told[-1].pod == old != primary(kubelet.kube)
+
+
 @pytest.mark.soak  # as test_mysql_upgrade.py stops at a server that does not come back
 def test_it_stops_at_a_member_that_does_not_come_back_and_is_taken_up_there(kubelet: Kubelet) -> None:
     before, old = started(kubelet), primary(kubelet.kube)

@@ -53,7 +53,7 @@ def test_ways_that_mysql_goes(current: str, target: str, back: Back) -> None:
         ("9.3.0", "10.0.0", "skips the LTS series 9.7"),
         ("8.4.6", "10.0.0", "skips the LTS series 9.7"),
         ("9.7.4", "9.6.0", "is a downgrade"),
-        ("9.7.4", "8.4.6", "is a downgrade"),
+        ("9.7.4", "8.4.6", "restore a backup made by 8.4 or older"),
         ("9.3.1", "9.3.0", "is a downgrade"),
         ("8.0.37", "8.0.36", "is a downgrade"),
         ("5.7.44", "8.0.36", "older than 8.0"),
@@ -195,6 +195,11 @@ CRASHED = {
 def test_a_pod_is_given_up_only_where_waiting_does_not_help(seen: dict[str, object], says: str) -> None:
     found = unrecoverable(seen, "9.7.9")
     assert says in found and bool(found) == bool(says)
+
+
+def test_the_plan_for_a_new_series_promises_no_switchover() -> None:
+    steps = " ".join(plan(upgrade_path(v("8.4.2"), v("9.7.4"))).steps())
+    assert "elect a primary when demo-0 leaves" in steps and "switch the primary" not in steps
 
 
 def test_a_way_that_leads_nowhere_has_no_plan() -> None:
