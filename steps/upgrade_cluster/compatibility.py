@@ -1,8 +1,8 @@
 """Features that a cluster uses and the target version lacks. Pure functions.
 
 A part of what MySQL Shell's util.checkForServerUpgrade() looks for: what keeps a member from starting, clients from
-logging in, or statements from working. Names and series are from the release notes and, for 9.7, from the variables
-that mysqld 9.7.4 lists (tried).
+logging in, or statements from working. Names and series are from the release notes, and from comparing
+``mysqld --verbose --help`` of 8.0.33, 8.4.2 and 9.7.4 with Group Replication loaded.
 """
 
 from __future__ import annotations
@@ -33,9 +33,16 @@ REMOVED: dict[tuple[int, int], tuple[str, ...]] = {
         "avoid_temporal_upgrade",
         "binlog_transaction_dependency_tracking",
         "default_authentication_plugin",
+        "disconnect_slave_event_count",
+        "group_replication_recovery_complete_at",
+        "innodb",
         "keyring_file_data",
+        "language",
+        "master_info_file",
         "new",
+        "no_dd_upgrade",
         "old",
+        "old_style_user_limits",
         "show_old_temporals",
         "skip_ssl",
         "ssl",
@@ -43,7 +50,7 @@ REMOVED: dict[tuple[int, int], tuple[str, ...]] = {
     (9, 0): ("mysql_native_password", "mysql_native_password_proxy_users"),
     # At the latest: 9.7.4 does not have them any more.
     (9, 7): (
-        "group_replication_view_change_uuid",
+        "group_replication_allow_local_lower_version_join",
         "innodb_log_file_size",
         "innodb_log_files_in_group",
         "innodb_undo_tablespaces",
@@ -52,7 +59,7 @@ REMOVED: dict[tuple[int, int], tuple[str, ...]] = {
         "temptable_use_mmap",
     ),
 }
-"""Settings that a series does not know any more: with one of them in its configuration mysqld does not start."""
+"""Settings that a series does not know any more: with one of them in an option file mysqld does not start."""
 
 PLUGINS: dict[tuple[int, int], tuple[str, ...]] = {
     (8, 4): ("authentication_fido", "keyring_file", "keyring_encrypted_file", "keyring_oci"),
@@ -129,6 +136,7 @@ def findings(inventory: Inventory, current: Version, target: Version) -> list[Fi
     """Return all findings, the obstacles first."""
     noticed = [
         *_settings(inventory, current, target),
+        *_persisted(inventory, current, target),
         *_accounts(inventory, current, target),
         *_plugins(inventory, current, target),
     ]
@@ -167,17 +175,30 @@ def _settings(inventory: Inventory, current: Version, target: Version) -> list[F
         for name in sorted(set(settings_of(text)) & set(lost)):
             if name not in loose:
                 places.setdefault(name, []).append(where)
-    for pod, names in inventory.persisted.items():
-        for name in sorted(names & set(lost)):
-            places.setdefault(name, []).append(f"mysqld-auto.cnf of {pod}")
     return [
         Finding(
             "removed-setting",
             f"{name} stands in {', '.join(where)}",
-            f"series {lost[name]} does not know it, and mysqld does not start with it: take it out (set-config; RESET "
-            "PERSIST)",
+            f"series {lost[name]} does not know it, and mysqld does not start with it: take it out (set-config)",
         )
         for name, where in places.items()
+    ]
+
+
+def _persisted(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
+    """Note removed variables in mysqld-auto.cnf, which mysqld skips (9.7.2, sql/persisted_variable.cc).
+
+    Each 8.0 cluster of the operator has one: MySQL Shell persists binlog_transaction_dependency_tracking.
+    """
+    return [
+        Finding(
+            "persisted-setting",
+            f"{name} is persisted on {', '.join(pods)}",
+            f"series {series} ignores it with a warning: remove it after the upgrade (RESET PERSIST)",
+            stops=False,
+        )
+        for name, series in removed_between(REMOVED, current, target).items()
+        if (pods := [pod for pod, names in inventory.persisted.items() if name in names])
     ]
 
 

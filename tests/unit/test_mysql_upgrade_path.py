@@ -95,7 +95,7 @@ def names(found: list[Finding]) -> list[str]:
         (Inventory(cnf={"spec.mycnf": "[mysqld]\nloose_innodb_log_file_size=1G"}), "8.4.6", "9.7.4", []),
         (Inventory(cnf={"spec.mycnf": "[mysqld]\ninnodb_log_file_size=1G"}), "9.7.3", "9.7.4", []),
         (Inventory(cnf={"spec.mycnf": "[mysqld]\nmax_connections=300"}), "8.4.6", "9.7.4", []),
-        (Inventory(persisted={"demo-1": frozenset({"replica_parallel_type"})}), "8.4.6", "9.7.4", ["removed-setting"]),
+        (Inventory(cnf={"spec.mycnf": "[mysqld]\nmaster-info-file=m"}), "8.0.33", "8.4.2", ["removed-setting"]),
         (Inventory(accounts={"mysql_native_password": ["app@%"]}), "8.4.6", "9.7.4", ["account"]),
         (Inventory(accounts={"mysql_native_password": ["app@%"]}), "8.0.36", "8.4.6", ["account"]),
         (
@@ -116,6 +116,15 @@ def test_what_the_new_version_does_not_know_stops_it(
     inventory: Inventory, current: str, target: str, expected: list[str]
 ) -> None:
     assert names(findings(inventory, v(current), v(target))) == expected
+
+
+def test_what_mysql_shell_persists_on_8_0_stops_no_upgrade() -> None:
+    names = frozenset({"binlog_transaction_dependency_tracking", "group_replication_view_change_uuid"})
+    inventory = Inventory(persisted={"demo-0": names, "demo-1": frozenset()})
+    series, note = findings(inventory, v("8.0.33"), v("8.4.2"))
+    assert series.name == "series" and not note.stops
+    assert note.seen == "binlog_transaction_dependency_tracking is persisted on demo-0"
+    assert [one.name for one in findings(inventory, v("8.4.2"), v("9.7.4"))] == ["series"]
 
 
 def test_what_has_no_way_back_is_for_people_to_accept() -> None:
