@@ -37,7 +37,7 @@ UNRECOVERABLE_SECONDS = 20.0
 NOT_LOWEST_VERSION = "not the lowest version in the group"
 NEWER_PRIMARY_REFUSALS = (NOT_LOWEST_VERSION, "version that is greater than the one of some of the members")
 """How 8.4.2 and 9.7.4, and how 8.0.33, refuse a primary that is newer than another member: the last old member of an
-upgrade cannot hand over before it goes. All refusals of a switchover have the same error number."""
+upgrade cannot hand over before it goes."""
 STABLE_TIMEOUT = 60.0
 """How long, between two servers, the group is given to be whole and every pod to be ready."""
 EVICTION_SECONDS = 60.0
