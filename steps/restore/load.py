@@ -27,8 +27,9 @@ from steps.restore import objects as load_objects
 from steps.restore.grants import grant_privileges
 from steps.restore.histograms import create_histograms
 from steps.restore.indexes import DeferredIndexes
+from steps.restore.load_statements import load_statement
 from steps.restore.missing import NOT_VITAL, MissingObjects, describe_missing, read_missing, without_missing_tables
-from steps.restore.rows import Target, load_rows, load_statement
+from steps.restore.rows import Target, load_rows
 
 LOCK_SECONDS = 20
 """How long to wait for a restore that was killed: the server ends its session once it notices."""

@@ -3,24 +3,23 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from queue import Empty, SimpleQueue
 from typing import Any
 
-from steps.dumps import layout, restore_state
-from steps.dumps.ddl_reader import computed_parts, create_table, enums_without_empty
-from steps.dumps.layout import InvalidDump
-from steps.dumps.metadata import ChunkFile, RestorePlan, TablePlan
+from steps.dumps import restore_state
+from steps.dumps.metadata import ChunkFile, RestorePlan
 from steps.dumps.restore_state import Restore
 from steps.dumps.source import Source
-from steps.dumps.stored_columns import UTC, timestamp_columns
+from steps.dumps.stored_columns import UTC
 from steps.errors import StepError
 from steps.log import Progress, log
-from steps.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, quoted, session
+from steps.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.restore.chunk_stream import ChunkRows, DamagedChunk, RowBatches
+from steps.restore.load_statements import EMPTY_ENUMS, LoadStatements, load_statements_for
 from steps.restore.load_warnings import is_from_expression
 from steps.restore.missing import MissingObjects
 from steps.restore.time_zones import with_known_time_zones
@@ -31,14 +30,12 @@ TRANSACTION_BYTES = 16 * 1024 * 1024
 MIN_TRANSACTION_BYTES = 64 * 1024
 """Below this a transaction that is refused as too large is refused for another reason."""
 
-DECODERS = ("FROM_BASE64", "UNHEX", "STRING_TO_VECTOR")
 SQL_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
 """Takes every value that a table can hold: zero and invalid dates, and 0 in AUTO_INCREMENT columns."""
 
 _DATA_TRUNCATED, _DEPRECATED = 1265, 1287
 """Warnings: a value was cut; a statement uses what will go some day (assigning a variable in an expression)."""
 
-_COUNTER = "@tiphys_empty"
 _MAX_WARNINGS = 65_535
 """The protocol counts no more."""
 
@@ -97,73 +94,6 @@ class _TooLarge(Exception):
 
 class _EmptyEnum(Exception):
     """Warnings that may come from ENUM columns' error value, which is written as the empty string."""
-
-
-@dataclass(frozen=True)
-class LoadStatements:
-    """How a table's chunks are loaded.
-
-    Attributes:
-        strict: the LOAD DATA statement; any warning is an error.
-        counting: the same, but it counts the empty strings that go into ENUM columns without such a value: each is
-            worth one warning. Slower; empty for a table that has no such column.
-        computed: columns and keys that the server computes: their warnings are about no value of the backup.
-    """
-
-    strict: str
-    counting: str = ""
-    computed: frozenset[str] = frozenset()
-
-
-def load_statements_for(table: TablePlan) -> LoadStatements:
-    """Return how a table's chunks are loaded.
-
-    Raises:
-        InvalidDump: its rows are in a form that is not read here.
-    """
-    definition = create_table(table.ddl) or ""
-    enums = [name for name in enums_without_empty(definition) if name in table.meta.columns]
-    times = [name for name in timestamp_columns(definition) if name in table.meta.columns]
-    times = times if table.meta.time_zone not in ("", UTC) else []
-    counting = load_statement(table.meta, enums, times) if enums else ""
-    return LoadStatements(load_statement(table.meta, times=times), counting, computed_parts(definition))
-
-
-def load_statement(table: layout.Table, counted: Collection[str] = (), times: Collection[str] = ()) -> str:
-    """Return the LOAD DATA statement for a table's chunks.
-
-    Args:
-        table: its metadata.
-        counted: columns whose empty strings are counted in a variable of the session.
-        times: TIMESTAMP columns, where the session's time zone is not UTC, which is that of the rows.
-
-    Raises:
-        InvalidDump: its rows are in a form that is not read here.
-    """
-    if table.dialect != (known := layout.Table("", "", []).dialect):
-        raise InvalidDump(f"Rows of {table.schema}.{table.table} are written as {table.dialect}; only {known} is read.")
-    variables = {name: f"@v{number}" for number, name in enumerate(table.columns) if name in table.decode}
-    for name, decoder in table.decode.items():
-        if decoder not in DECODERS or name not in variables:
-            raise InvalidDump(f"Column {name} of {table.schema}.{table.table} is encoded for {decoder}: unknown here.")
-    if not table.charset.isidentifier():
-        raise InvalidDump(f"Rows of {table.schema}.{table.table} are in the character set {table.charset!r:.60}")
-    sources = {name: f"{table.decode[name]}({used})" for name, used in variables.items()}
-    for number, name in enumerate(table.columns):
-        if name in counted:
-            used = variables[name] = f"@v{number}"
-            sources[name] = f"IF({used} = '' AND ({_COUNTER} := {_COUNTER} + 1), {used}, {used})"
-        if name in times:
-            used = variables[name] = f"@v{number}"
-            # An offset behind a time names the moment in any session; the zero value takes none.
-            sources[name] = f"IF({used} LIKE '0000%', {used}, CONCAT({used}, '{UTC}'))"
-    columns = ", ".join(variables.get(name) or quoted(name) for name in table.columns)
-    decoded = ", ".join(f"{quoted(name)} = {source}" for name, source in sources.items())
-    return (
-        f"LOAD DATA LOCAL INFILE 'rows' INTO TABLE {quoted(table.schema)}.{quoted(table.table)}"
-        f" CHARACTER SET {table.charset} FIELDS TERMINATED BY '\\t' ENCLOSED BY '' ESCAPED BY '\\\\'"
-        f" LINES STARTING BY '' TERMINATED BY '\\n' ({columns})" + (f" SET {decoded}" if decoded else "")
-    )
 
 
 def load_rows(
@@ -349,7 +279,7 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
     ``LOAD DATA LOCAL`` turns errors into warnings, skips rows and cuts values to fit; so any warning is an error here.
     The one exception: the error value of an ENUM column, an empty string, is stored as it was, with a warning.
     """
-    query(connection, f"SET {_COUNTER} = 0")
+    query(connection, f"SET {EMPTY_ENUMS} = 0")
     connection.local_data = pieces
     cursor = connection.cursor()
     try:
@@ -370,13 +300,13 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
         if messages and len(cut) == len(messages):
             if statement.counting:
                 raise _EmptyEnum
-            counted = _COUNTER in statement.strict
+            counted = EMPTY_ENUMS in statement.strict
             if counted and warned >= _MAX_WARNINGS:
                 query(connection, "ROLLBACK")
                 raise _TooLarge
             # Every warning that is not one of an empty ENUM value makes these two differ, be it shown or not.
             others = len(shown) - len(cut)  # deprecation warnings and notes: they come first
-            if counted and warned - others == int(query(connection, f"SELECT {_COUNTER}")[0][0]):
+            if counted and warned - others == int(query(connection, f"SELECT {EMPTY_ENUMS}")[0][0]):
                 return rows
         if messages:
             raise RowsRefused(

@@ -20,8 +20,8 @@ from steps.mysql.connection import Credentials
 from steps.mysql.topology import Member, Topology, View
 from steps.restore import step as restore
 from steps.restore.chunk_stream import ChunkRows, DamagedChunk, RowBatches
+from steps.restore.load_statements import load_statement
 from steps.restore.objects import _parse_account
-from steps.restore.rows import load_statement
 
 VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 
