@@ -3,7 +3,8 @@
 Each side is timed from before its cluster is deployed: ``restore`` with and without cloning, and ``deploy-cluster``
 followed by ``mysql`` or, if it is on the PATH, by MySQL Shell.
 
-Usage: ``python bench/new_cluster.py [--rows 1850000]``. Prints one JSON line. It starts its own local platform.
+Usage: ``python bench/new_cluster.py [--rows 1850000] [--against mysqlsh] [--rounds 1]``. Prints one JSON line.
+It starts its own local platform.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from statistics import median
 
 import click
 
@@ -27,12 +29,14 @@ from platform_run import Platform, start, stop
 from steps.binlogs.replay import executed
 from steps.load_sample_data.data import TABLES
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
+from steps.mysql.old_volumes import claim_of
 from steps.mysql.replication_wait import wait_until_applied
 from steps.mysql.topology import read_topology
 from steps.restore.step import wait_for_primary
 
 SOURCE = "source"
 PATIENCE = 3600
+RIVALS = ("replicated", *TOOLS)
 
 
 def primary(platform: Platform, cluster: str) -> tuple[str, Credentials]:
@@ -69,13 +73,19 @@ def timed(side: Callable[[Platform, str], None], platform: Platform, cluster: st
     platform.kube.delete("innodbclusters", cluster)
     while platform.kube.servers(cluster):
         time.sleep(0.5)
+    for number in range(3):
+        platform.kube.delete("persistentvolumeclaims", claim_of(f"{cluster}-{number}"))
     return round(seconds, 1)
 
 
 @click.command()
 @click.option("--rows", default=1_850_000, help="Rows in all tables.")
-def main(rows: int) -> None:
-    """Measure all sides."""
+@click.option(
+    "--against", type=click.Choice(RIVALS), multiple=True, default=RIVALS, help="Sides to compare cloning with."
+)
+@click.option("--rounds", default=1, help="How often each side runs, in turns.")
+def main(rows: int, against: tuple[str, ...], rounds: int) -> None:
+    """Measure the sides; ratios are those of the medians."""
     platform = start()
     try:
         platform.succeeds("deploy-cluster", cluster=SOURCE, servers=1, routers=0)
@@ -83,13 +93,16 @@ def main(rows: int) -> None:
         platform.succeeds("backup", PATIENCE, cluster=SOURCE)
         sides = {"cloned": partial(restore, "always"), "replicated": partial(restore, "never")}
         with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder:
-            for name, tool in TOOLS.items():
-                tool.dump(*primary(platform, SOURCE), Path(folder, name))
-                sides[name] = partial(deploy_and_load, tool, Path(folder, name))
-            seconds = {name: timed(side, platform, name) for name, side in sides.items()}
+            for name in TOOLS.keys() & against:
+                TOOLS[name].dump(*primary(platform, SOURCE), Path(folder, name))
+                sides[name] = partial(deploy_and_load, TOOLS[name], Path(folder, name))
+            seconds: dict[str, list[float]] = {name: [] for name in ("cloned", *against)}
+            for number, name in enumerate(list(seconds) * rounds):
+                seconds[name].append(timed(sides[name], platform, f"{name}-{number}"))
+                click.echo(f"{name}: {seconds[name][-1]} s", err=True)
     finally:
         stop(platform)
-    ratio = {name: round(value / seconds["cloned"], 2) for name, value in seconds.items() if name != "cloned"}
+    ratio = {name: round(median(seconds[name]) / median(seconds["cloned"]), 2) for name in against}
     print(json.dumps({"bench": "new-cluster", "rows": rows, "seconds": seconds, "ratio": ratio}))
 
 

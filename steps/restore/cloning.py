@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+import threading
 import time
-from typing import Any
 
+from steps.dumps.catalog import finished_backups, parse_time
 from steps.dumps.metadata import RestorePlan
+from steps.errors import Temporary
 from steps.kube.client import Kube
 from steps.log import log
-from steps.mysql.connection import query
+from steps.mysql.innodbcluster import BINLOGS_LABEL
 from steps.mysql.old_volumes import MOST_SERVERS, leftover_claims
 from steps.mysql.waiting import ClusterSnapshot, wait_until
 from steps.restore.rows import Target
+from steps.restore.unlogged import purge_binary_logs
+from steps.s3.bucket import Bucket
 
 MIN_BYTES, MIN_TRANSACTIONS = 1 << 30, 500_000
 """Below both, replicating is expected to be done sooner. Oracle's operator (9.1.0-2.2.2) takes over two minutes to add
 two clones of even a tiny server: it looks at new pods every 30 s, joins one at a time, and each restarts."""
 JOIN_SECONDS = 900.0
 """For each new server to start and join, besides the time for its copy."""
+RECHECK_SECONDS = 1.0
+"""How long Kubernetes' answer that a server is alone is trusted: less than another one needs to start and clone it."""
 
 
 def is_worth_cloning(plan: RestorePlan, replayed: int = 0) -> bool:
@@ -31,6 +37,40 @@ def can_start_alone(kube: Kube, cluster: str) -> bool:
     if existing := kube.find("innodbclusters", cluster):
         return int(existing["spec"].get("instances", 1)) == 1
     return not leftover_claims(kube, cluster, MOST_SERVERS)
+
+
+class LoneServer:
+    """Watches whether a new cluster still has one server, whose binary log nothing needs."""
+
+    def __init__(self, kube: Kube, cluster: str, bucket: Bucket) -> None:
+        self._kube, self._cluster = kube, cluster
+        self._lock = threading.Lock()
+        self._checked = time.monotonic()
+        self._alone = self._has_one_server() and not self._has_recovery_point(bucket)
+
+    def is_alone(self) -> bool:
+        """Tell whether it has been so at every check."""
+        with self._lock:
+            if self._alone and (now := time.monotonic()) >= self._checked + RECHECK_SECONDS:
+                self._checked, self._alone = now, self._has_one_server()
+                if not self._alone:
+                    log("binlog-resumed", cluster=self._cluster)
+            return self._alone
+
+    def _has_one_server(self) -> bool:
+        try:
+            spec, pods = self._kube.cluster(self._cluster)["spec"], self._kube.servers(self._cluster)
+        except Temporary:
+            return False
+        return int(spec.get("instances", 1)) == len(pods) == 1 and not spec.get("readReplicas")
+
+    def _has_recovery_point(self, bucket: Bucket) -> bool:
+        """Tell whether the cluster is archived and has a backup: a recovery from that one needs every later row."""
+        metadata = self._kube.cluster(self._cluster)["metadata"]
+        if (metadata.get("labels") or {}).get(BINLOGS_LABEL) != "on":
+            return False
+        created = parse_time(metadata["creationTimestamp"])
+        return any(backup.cluster == self._cluster and backup.begin >= created for backup in finished_backups(bucket))
 
 
 def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: float) -> int:
@@ -54,13 +94,3 @@ def grow(kube: Kube, cluster: str, primary: Target, servers: int, load_seconds: 
     deadline = time.monotonic() + instances * (JOIN_SECONDS + load_seconds)
     goal = f"{cluster}, whose data is restored: {instances} members ONLINE"
     return wait_until(kube, cluster, primary.credentials, unmet, what=goal, deadline=deadline).topology.online
-
-
-def purge_binary_logs(connection: Any) -> None:
-    """Leave new members no way but to clone.
-
-    The operator clones only when incremental recovery is refused (9.1.0-2.2.2, ``join_instance``), and MySQL Shell
-    refuses that when the binary log lacks transactions (``validate_incremental_recovery``).
-    """
-    query(connection, "FLUSH LOCAL BINARY LOGS")
-    query(connection, "PURGE BINARY LOGS TO %s", [query(connection, "SHOW BINARY LOGS")[-1][0]])

@@ -8,6 +8,7 @@ import uuid
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from dataclasses import replace as replaced
 from typing import Any
 
 from steps.declare import parameter
@@ -30,6 +31,7 @@ from steps.restore.indexes import DeferredIndexes
 from steps.restore.load_statements import load_statement
 from steps.restore.missing import NOT_VITAL, MissingObjects, describe_missing, read_missing, without_missing_tables
 from steps.restore.rows import Target, load_rows
+from steps.restore.unlogged import unlogged_load
 
 LOCK_SECONDS = 20
 """How long to wait for a restore that was killed: the server ends its session once it notices."""
@@ -322,8 +324,8 @@ def _run_phases(
         restore_state.enter_phase(connection, state, "rows")
     plan = without_missing_tables(plan, read_missing(connection, state.id))
     if state.phase == "rows":
-        with restore_state.local_infile(connection, state):
-            load_rows(target, source, plan, state, missing, parallel=parallel)
+        with restore_state.local_infile(connection, state), unlogged_load(connection, target.is_alone) as is_alone:
+            load_rows(replaced(target, is_alone=is_alone), source, plan, state, missing, parallel=parallel)
         refused = {each.name for each in read_missing(connection, state.id) if each.kind == "rows"}
         whole = [table for table in plan.tables if table.name not in refused]
         count_rows(target, whole, restore_state.loaded_rows(connection, state), parallel)

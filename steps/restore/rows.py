@@ -23,6 +23,7 @@ from steps.restore.load_statements import EMPTY_ENUMS, LoadStatements, load_stat
 from steps.restore.load_warnings import is_from_expression
 from steps.restore.missing import MissingObjects
 from steps.restore.time_zones import with_known_time_zones
+from steps.restore.unlogged import IsAlone, NotAlone, mark_transaction, never_alone
 
 TRANSACTION_BYTES = 16 * 1024 * 1024
 """Bytes of rows in one transaction: as binary rows they are several times as large at most, below a group's limit."""
@@ -52,12 +53,14 @@ class Target:
         credentials: its administrator.
         port: of the server.
         others: addresses of the other members, for what each of them must be told.
+        is_alone: whether rows may skip the binary log, because all other members are yet to clone this server.
     """
 
     host: str
     credentials: Credentials
     port: int = SERVER_PORT
     others: tuple[str, ...] = ()
+    is_alone: IsAlone = never_alone
 
     @contextmanager
     def session(self, patience: float = 900) -> Iterator[Any]:
@@ -113,7 +116,8 @@ def load_rows(
     zones = {(t.meta.schema, t.meta.table): t.meta.time_zone or UTC for t in plan.tables}
     with target.session() as connection:
         left = restore_state.unfinished_chunks(connection, restore)
-        limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
+        group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
+    limit = min(TRANSACTION_BYTES, group_limit // 8)
     todo = [chunk for chunk in plan.chunks if chunk.file in left]
     # The largest first: no connection is left alone with a large one at the end.
     todo.sort(key=lambda chunk: chunk.data_bytes, reverse=True)
@@ -137,15 +141,7 @@ def load_rows(
                     if (table_zone := zones[chunk.schema, chunk.table]) != zone:
                         query(connection, "SET time_zone = %s", [zone := table_zone])
                     try:
-                        load_chunk(
-                            connection,
-                            source,
-                            restore,
-                            chunk,
-                            statement,
-                            min(TRANSACTION_BYTES, limit // 8),
-                            bar.advance,
-                        )
+                        load_chunk(connection, source, restore, chunk, statement, limit, bar.advance, target.is_alone)
                     except DamagedChunk:
                         _mark_damaged(target, restore, chunk)
                         raise
@@ -195,6 +191,7 @@ def load_chunk(
     statement: LoadStatements,
     limit: int,
     advance: Callable[[int], None],
+    is_alone: IsAlone = never_alone,
 ) -> None:
     """Load what is still missing of one chunk, in as many transactions as it takes.
 
@@ -206,6 +203,7 @@ def load_chunk(
         statement: from `load_statements_for`.
         limit: bytes of rows in one transaction; lowered where the group finds it too large.
         advance: told of each commit's bytes.
+        is_alone: from `unlogged_load`.
 
     Raises:
         DamagedChunk: it is not what was written; what is not committed by then never is.
@@ -214,9 +212,12 @@ def load_chunk(
     # ALLOW_INVALID_DATES changes what expressions make of text, so tables with any get it only if their rows need it.
     mode = "NO_AUTO_VALUE_ON_ZERO" if statement.computed else SQL_MODE
     while True:
-        query(connection, f"SET SESSION sql_mode = '{mode}'")
+        logged = not is_alone()
+        query(connection, f"SET SESSION sql_mode = '{mode}', sql_log_bin = {logged:d}")
         try:
-            return _load(connection, source, restore, chunk, statement, limit, advance)
+            return _load(connection, source, restore, chunk, statement, limit, advance, None if logged else is_alone)
+        except NotAlone:
+            continue
         except RowsRefused:
             if mode == SQL_MODE:
                 raise
@@ -239,6 +240,7 @@ def _load(
     statement: LoadStatements,
     limit: int,
     advance: Callable[[int], None],
+    unlogged_while: IsAlone | None,
 ) -> None:
     query(connection, "START TRANSACTION")
     size, count, done = restore_state.lock_chunk(connection, restore, chunk)
@@ -262,6 +264,8 @@ def _load(
             if not more and chunk.rows is not None and count != chunk.rows:
                 raise DamagedChunk(f"{chunk.file} brought {count} rows, the backup says {chunk.rows}.")
             restore_state.save_progress(connection, restore, chunk, size, count, not more)
+            if unlogged_while:
+                mark_transaction(connection, unlogged_while)
             _commit(connection, limit)
             advance(added)
             if not more:

@@ -21,12 +21,13 @@ from steps.mysql.connection import Credentials, query, root_credentials
 from steps.mysql.replication_wait import wait_until_applied
 from steps.mysql.topology import read_topology, server_addresses
 from steps.restore import request
-from steps.restore.cloning import grow
+from steps.restore.cloning import LoneServer, grow
 from steps.restore.foreign_dumps import log_disabled_events
 from steps.restore.load import RestoreOutputs, restore_from
 from steps.restore.recovery import begun_backup, recover, remove_channels
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
+from steps.restore.unlogged import IsAlone, never_alone
 from steps.s3.bucket import Bucket
 from steps.termination import fail_on_sigterm
 
@@ -102,13 +103,14 @@ def restore(
     kube = client.connect(namespace)
     bucket = Bucket.from_environment(connections=parallel + 16)
     workflow = os.environ.get("TIPHYS_WORKFLOW", "")
+    is_alone = LoneServer(kube, cluster, bucket).is_alone if create and grow_to > 1 else never_alone
     if moment:
         if backup == "latest":
             backup = begun_backup(_primary(kube, cluster)) or backup
         plan = find_plan(bucket, backup, from_cluster or cluster, namespace, moment)
         work = partial(recover, plan=plan, workflow=workflow, invisible_key=invisible_key, parallel=parallel)
         with fail_on_sigterm(), read_lease(bucket, plan.backup.name, workflow):
-            done = _on_primary(kube, cluster, work)
+            done = _on_primary(kube, cluster, work, is_alone)
         in_group_or_not = tuple(server_addresses(kube.servers(cluster)).values())
         remove_channels(replaced(_primary(kube, cluster), others=in_group_or_not))
     else:
@@ -131,7 +133,7 @@ def restore(
         )
         # Nothing of ours removes what lies elsewhere, and other folders get no marks.
         with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():
-            done = _on_primary(kube, cluster, work, foreign=not found.ours)
+            done = _on_primary(kube, cluster, work, is_alone, foreign=not found.ours)
     if create and done.members_online < grow_to:
         began = time.monotonic()
         online = grow(kube, cluster, _primary(kube, cluster), grow_to, done.seconds)
@@ -155,11 +157,11 @@ def _primary(kube: Kube, cluster: str) -> Target:
 
 
 def _on_primary(
-    kube: Kube, cluster: str, work: Callable[[Target], RestoreOutputs], *, foreign: bool = False
+    kube: Kube, cluster: str, work: Callable[[Target], RestoreOutputs], is_alone: IsAlone, *, foreign: bool = False
 ) -> RestoreOutputs:
     """Do the work on the primary, on the next one if that is lost, and wait until all members have applied it."""
     for left in reversed(range(ATTEMPTS)):
-        target = _primary(kube, cluster)
+        target = replaced(_primary(kube, cluster), is_alone=is_alone)
         try:
             done = work(target)
             with target.session() as connection:

@@ -205,3 +205,31 @@ def test_a_restore_goes_on_when_its_process_and_then_its_primary_are_killed(
     assert done.phase == "Succeeded", platform.logs(done)
     assert int(done.outputs["rows"]) == moment["rows"]
     assert everywhere(platform, copy) == [moment["sums"]]
+
+
+@pytest.mark.parametrize("event", ["servers-added", "server-killed"])
+def test_all_members_get_the_rows_that_skip_the_binary_log(platform, moment, event):
+    cluster = f"{event}-{int(time.time()) % 100_000}"
+    try:
+        platform.succeeds("deploy-cluster", cluster=cluster, servers=1, routers=0)
+        login = root_credentials(platform.kube, platform.kube.cluster(cluster))
+        new = {"cluster": cluster, "create": "true", "routers": 0, "clone": "always"}
+        with session(topology(platform, cluster).primary.address, SERVER_PORT, login) as connection:
+            run = platform.submit("restore", backup=moment["backup"], parallel=1, **new)
+            exists = "SELECT 1 FROM information_schema.tables WHERE table_name = 'restore_unlogged'"
+            eventually("the load begins", lambda: query(connection, exists))
+            # Holds the load at a small table, which comes after the large ones.
+            query(connection, "START TRANSACTION")
+            assert query(connection, f"SELECT * FROM {SCHEMA}.departments FOR SHARE") == []
+            eventually("it waits", lambda: query(connection, "TABLE performance_schema.data_lock_waits"))
+            if event == "servers-added":
+                platform.kube.patch("innodbclusters", cluster, {"spec": {"instances": 3}})
+                eventually("another member is ONLINE", lambda: topology(platform, cluster).online > 1)
+            else:
+                kill_server(query(connection, "SELECT @@pid_file")[0][0])
+        done = platform.ended(run)
+        assert (done.phase, done.outputs["members-online"]) == ("Succeeded", "3"), platform.logs(done)
+        assert everywhere(platform, cluster) == [moment["sums"]]
+        assert ("binlog-resumed" in platform.logs(done)) == (event == "servers-added")
+    finally:
+        platform.kube.delete("innodbclusters", cluster)

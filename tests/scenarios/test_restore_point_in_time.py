@@ -114,6 +114,7 @@ class Shop:
             members = topology(self.platform, name).members
             assert len(members) == servers == int(done.outputs["members-online"])
             assert int(done.outputs["transactions"]) > 0
+            assert ("binlog-skipped" in self.platform.logs(done)) == ("clone" in target)
             for member in members:
                 rows = self._rows(name, member.address)
                 assert {table for table, _ in rows} == set(tables)

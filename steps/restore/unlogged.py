@@ -1,0 +1,84 @@
+"""Loading rows without the binary log, into a server that the other members will clone.
+
+That saves writing every row a second time and certifying it. But such rows reach another server only by a clone that
+is made after them. Three things see to that:
+
+1. The binary log is purged first, so a new member must clone, even if the restore is interrupted.
+2. A transaction commits only if the server is still alone. Otherwise it is repeated, and logged like all later ones.
+3. Each such transaction inserts a marker row, and a logged statement deletes them all in the end. A member that missed
+   one cannot apply that (error 1032) and leaves the group, instead of serving incomplete tables.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from steps.dumps.restore_state import SCHEMA
+from steps.log import log
+from steps.mysql.connection import query
+
+MARKERS = "restore_unlogged"
+PURGE_ATTEMPTS, PURGE_PAUSE_SECONDS = 10, 0.2
+"""PURGE skips a file that is being read, and the archiver takes a moment to reach the next one."""
+
+IsAlone = Callable[[], bool]
+"""Tells whether nothing needs a server's binary log. Threads share it, and after a no it never says yes."""
+
+
+class NotAlone(Exception):
+    """A transaction was rolled back, and must be repeated with the binary log."""
+
+
+def never_alone() -> bool:
+    """Have all rows logged."""
+    return False
+
+
+@contextmanager
+def unlogged_load(connection: Any, is_alone: IsAlone) -> Iterator[IsAlone]:
+    """Yield whether transactions may skip the binary log. After an error, the markers stay for the run that resumes."""
+    if is_alone() and _prepare(connection):
+        log("binlog-skipped")
+        yield is_alone
+    else:
+        yield never_alone
+    if query(connection, f"SHOW TABLES IN {SCHEMA} LIKE '{MARKERS}'"):
+        query(connection, f"DELETE FROM {SCHEMA}.{MARKERS}")
+        query(connection, f"DROP TABLE {SCHEMA}.{MARKERS}")
+
+
+def _prepare(connection: Any) -> bool:
+    # This is logged even if the table exists, so a clone made before now lacks a purged transaction.
+    query(connection, f"CREATE TABLE IF NOT EXISTS {SCHEMA}.{MARKERS} (id BIGINT AUTO_INCREMENT PRIMARY KEY)")
+    return purge_binary_logs(connection)
+
+
+def mark_transaction(connection: Any, is_alone: IsAlone) -> None:
+    """Make an unlogged transaction ready to commit.
+
+    Raises:
+        NotAlone: it must not commit any more.
+    """
+    query(connection, f"INSERT INTO {SCHEMA}.{MARKERS} VALUES ()")
+    if not is_alone():
+        query(connection, "ROLLBACK")
+        raise NotAlone
+
+
+def purge_binary_logs(connection: Any) -> bool:
+    """Leave new members no way but to clone; return whether all files could be purged.
+
+    The operator clones only when incremental recovery is refused (9.1.0-2.2.2, ``join_instance``), and MySQL Shell
+    refuses that when the binary log lacks transactions (``validate_incremental_recovery``).
+    """
+    query(connection, "FLUSH LOCAL BINARY LOGS")
+    newest = query(connection, "SHOW BINARY LOGS")[-1][0]
+    for _ in range(PURGE_ATTEMPTS):
+        query(connection, "PURGE BINARY LOGS TO %s", [newest])
+        if query(connection, "SHOW BINARY LOGS")[0][0] == newest:
+            return True
+        time.sleep(PURGE_PAUSE_SECONDS)
+    return False

@@ -1,0 +1,103 @@
+"""Rows skip the binary log only while no other server needs them, and a member that missed some cannot stay."""
+
+import itertools
+import time
+
+import pytest
+from mysql_group import MEMBER, ROOT, mysql_group
+from platform_help import own_subnet
+from test_restore_faults import whole
+from test_restore_server import VECTOR, Killed
+
+from steps.binlogs.replay import executed
+from steps.dumps.source import FolderSource
+from steps.mysql.connection import query, session
+from steps.restore import unlogged
+from steps.restore.load import restore_from
+from steps.restore.rows import Target
+
+CHECKS_UNTIL_FIRST_COMMIT = 3  # before the load, before the chunk, before its commit
+
+
+@pytest.fixture
+def connection(server):
+    with session(MEMBER, 3306, ROOT) as opened:
+        for each in ("SCHEMA IF EXISTS shop", "SCHEMA IF EXISTS tiphys", "USER IF EXISTS shopper"):
+            query(opened, f"DROP {each}")
+        assert unlogged.purge_binary_logs(opened)
+        yield opened
+
+
+def restore(is_alone, host=MEMBER):
+    restore_from(FolderSource(VECTOR), Target(host, ROOT, is_alone=is_alone), name="vector", only=[], parallel=1)
+
+
+def alone_for(checks, then=lambda: False):
+    count = itertools.count()
+    return lambda: next(count) < checks or then()
+
+
+def die():
+    raise Killed
+
+
+def logged_writes(connection, table):
+    files = [row[0] for row in query(connection, "SHOW BINARY LOGS")]
+    events = [event for file in files for event in query(connection, "SHOW BINLOG EVENTS IN %s", [file])]
+    return sum(event[2] == "Table_map" and f"({table}" in event[5] for event in events)
+
+
+def chunks_with_rows(connection):
+    return query(connection, "SELECT COUNT(*) FROM tiphys.restore_chunks WHERE loaded_rows")[0][0]
+
+
+def test_a_lone_server_logs_no_rows(connection):
+    restore(lambda: True)
+    whole(connection)
+    assert logged_writes(connection, "shop.") == 0
+    assert (unlogged.MARKERS,) not in query(connection, "SHOW TABLES IN tiphys")
+
+
+def test_any_other_server_logs_all_rows_and_keeps_its_binary_log(connection):
+    purged = query(connection, "SELECT @@gtid_purged")
+    restore(unlogged.never_alone)
+    assert logged_writes(connection, "shop.") == chunks_with_rows(connection) > 1
+    assert query(connection, "SELECT @@gtid_purged") == purged
+
+
+def test_the_open_transaction_is_repeated_with_the_log_when_a_server_is_added(connection):
+    restore(alone_for(CHECKS_UNTIL_FIRST_COMMIT + 1))
+    whole(connection)
+    assert logged_writes(connection, "shop.") == chunks_with_rows(connection) - 1
+
+
+def test_all_rows_are_logged_if_the_log_cannot_be_purged(connection, monkeypatch):
+    monkeypatch.setattr(unlogged, "query", lambda to, sql, *rest: "PURGE" in sql or query(to, sql, *rest))
+    monkeypatch.setattr(unlogged, "PURGE_PAUSE_SECONDS", 0)
+    restore(lambda: True)
+    assert logged_writes(connection, "shop.") == chunks_with_rows(connection)
+
+
+def test_each_attempt_makes_earlier_clones_useless_and_the_last_one_checks_the_markers(connection):
+    for _ in range(2):
+        cloned = executed(connection)
+        with pytest.raises(Killed):
+            restore(alone_for(CHECKS_UNTIL_FIRST_COMMIT, then=die))
+        assert query(connection, "SELECT GTID_SUBSET(@@gtid_purged, %s)", [str(cloned)]) == [(0,)]
+    restore(unlogged.never_alone)
+    whole(connection)
+    assert logged_writes(connection, f"tiphys.{unlogged.MARKERS}") == 1
+
+
+def test_a_member_that_missed_rows_leaves_the_group(tmp_path):
+    primary, other = (f"{own_subnet(83)}.{number}" for number in (41, 42))
+    state = "SELECT member_state FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid"
+    with mysql_group(tmp_path, [primary, other]), session(other, 3306, ROOT) as connection:
+        restore(alone_for(CHECKS_UNTIL_FIRST_COMMIT), primary)
+        deadline = time.monotonic() + 60
+        while query(connection, state) != [("ERROR",)]:
+            assert time.monotonic() < deadline, "it stays in the group without its rows"
+            time.sleep(0.1)
+        errors = "SELECT last_error_number FROM performance_schema.replication_applier_status_by_worker"
+        assert (1032,) in query(connection, errors)
+        assert query(connection, "SELECT phase FROM tiphys.restores") == [("rows",)]

@@ -1,0 +1,51 @@
+"""When a new cluster's first server counts as alone."""
+
+from datetime import UTC, datetime
+from types import SimpleNamespace
+
+import pytest
+
+from steps.errors import Temporary
+from steps.mysql.innodbcluster import BINLOGS_LABEL
+from steps.restore import cloning
+
+
+class Namespace:
+    def __init__(self, pods=1, binlogs="off", **spec):
+        self.pods, self.spec, self.reachable = pods, {"instances": 1, **spec}, True
+        self.metadata = {"labels": {BINLOGS_LABEL: binlogs}, "creationTimestamp": "2026-05-02T00:00:00Z"}
+
+    def cluster(self, name):
+        if not self.reachable:
+            raise Temporary("no answer")
+        return {"metadata": self.metadata, "spec": self.spec}
+
+    def servers(self, name):
+        return [{}] * self.pods
+
+
+@pytest.mark.parametrize("others", [{"instances": 3}, {"pods": 2}, {"readReplicas": [{"name": "reports"}]}])
+def test_it_is_not_alone_with_servers_that_are_coming_going_or_only_reading(others):
+    assert not cloning.LoneServer(Namespace(**others), "copy", None).is_alone()
+
+
+@pytest.mark.parametrize("change", [{"spec": {"instances": 2}}, {"reachable": False}])
+def test_after_one_doubt_it_is_never_alone_again(change, monkeypatch):
+    monkeypatch.setattr(cloning, "RECHECK_SECONDS", 0)
+    kube = Namespace()
+    server = cloning.LoneServer(kube, "copy", None)
+    assert server.is_alone()
+    vars(kube).update(change)
+    assert not server.is_alone()
+    vars(kube).update(vars(Namespace()))
+    assert not server.is_alone()
+
+
+@pytest.mark.parametrize(
+    ("binlogs", "cluster", "day", "alone"),
+    [("on", "copy", 3, False), ("off", "copy", 3, True), ("on", "shop", 3, True), ("on", "copy", 1, True)],
+)
+def test_an_archive_needs_the_rows_only_after_a_backup_of_this_very_cluster(binlogs, cluster, day, alone, monkeypatch):
+    backup = SimpleNamespace(cluster=cluster, begin=datetime(2026, 5, day, tzinfo=UTC))
+    monkeypatch.setattr(cloning, "finished_backups", lambda bucket: [backup])
+    assert cloning.LoneServer(Namespace(binlogs=binlogs), "copy", None).is_alone() is alone
