@@ -93,6 +93,18 @@ def allow_partial_revokes(target: Target) -> None:
                 log("partial-revokes-enabled", member=address)
 
 
+def share_partial_revokes(target: Target) -> None:
+    """Enable partial_revokes on all members if one has it.
+
+    A clone copies accounts, but no persisted variables. Without this one, a grant on ``app_1`` also opens ``app21``.
+    """
+    for address in (target.host, *target.others):
+        with session(address, target.port, target.credentials, what="a member") as connection:
+            if query(connection, "SELECT @@global.partial_revokes")[0][0]:
+                allow_partial_revokes(target)
+                return
+
+
 def _has_wildcard(sql: str) -> bool:
     """Tell whether a grant on a schema would also match other schemas if partial_revokes were OFF."""
     found = _ON.search(sql)

@@ -23,6 +23,7 @@ from steps.mysql.topology import read_topology, server_addresses
 from steps.restore import request
 from steps.restore.cloning import LoneServer, grow
 from steps.restore.foreign_dumps import log_disabled_events
+from steps.restore.grants import share_partial_revokes
 from steps.restore.load import RestoreOutputs, restore_from
 from steps.restore.recovery import begun_backup, recover, remove_channels
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
@@ -103,7 +104,8 @@ def restore(
     kube = client.connect(namespace)
     bucket = Bucket.from_environment(connections=parallel + 16)
     workflow = os.environ.get("TIPHYS_WORKFLOW", "")
-    is_alone = LoneServer(kube, cluster, bucket).is_alone if create and grow_to > 1 else never_alone
+    may_clone = create and grow_to > 1
+    is_alone = LoneServer(kube, cluster, bucket).is_alone if may_clone else never_alone
     if moment:
         if backup == "latest":
             backup = begun_backup(_primary(kube, cluster)) or backup
@@ -139,6 +141,8 @@ def restore(
         online = grow(kube, cluster, _primary(kube, cluster), grow_to, done.seconds)
         applied = round(done.seconds_applied + time.monotonic() - began, 3)
         done = replaced(done, members_online=online, seconds_applied=applied)
+    if may_clone:
+        share_partial_revokes(_primary(kube, cluster))
     if done.verdict == "incomplete" and not accept_missing:
         raise Incomplete(
             f"{cluster} has the backup but for this: {done.missing_objects}. The log tells the server's "

@@ -16,14 +16,21 @@ pytestmark = pytest.mark.soak
 
 CASES = Path(__file__).parents[1] / "data" / "awkward-schemas"
 TARGET_LIMITS = CASES / "global-limits.sql"
-SOURCE, COPY = "awkward", "awkward-copy"
+SOURCE, COPY, CLONED = "awkward", "awkward-copy", "awkward-cloned"
 LONG_QUERY = "SELECT SLEEP(900) FROM shop.orders WHERE id = 1"
 
 
 def login(platform: Platform, cluster: str) -> dict[str, Any]:
-    (pod,) = platform.kube.servers(cluster)
+    """Return how to reach a cluster's last server."""
+    pod = platform.kube.servers(cluster)[-1]
     secret = platform.kube.secret(platform.kube.cluster(cluster)["spec"]["secretName"])
     return {"host": pod["status"]["podIP"], "user": secret["rootUser"], "password": secret["rootPassword"]}
+
+
+def delete_clusters(platform: Platform, *clusters: str) -> None:
+    for cluster in clusters:
+        if platform.kube.find("innodbclusters", cluster):
+            platform.kube.delete("innodbclusters", cluster)
 
 
 def run_script(server: dict[str, Any], script: str) -> list[Any]:
@@ -43,9 +50,7 @@ def source(platform: Platform) -> Iterator[dict[str, Any]]:
             run_script(server, case.read_text())
         yield server
     finally:
-        for cluster in (SOURCE, COPY):
-            if platform.kube.find("innodbclusters", cluster):
-                platform.kube.delete("innodbclusters", cluster)
+        delete_clusters(platform, SOURCE, COPY, CLONED)
 
 
 @pytest.fixture(scope="module")
@@ -64,11 +69,11 @@ def backup(platform: Platform, source: dict[str, Any]) -> str:
     return done.outputs["backup"]
 
 
-def assert_restored(platform: Platform, source: dict[str, Any], outputs: dict[str, str]) -> None:
+def assert_restored(platform: Platform, source: dict[str, Any], outputs: dict[str, str], cluster: str = COPY) -> None:
     assert (outputs["verdict"], outputs["missing-objects"]) == ("complete", "")
     expected = {key: row for key, row in read_state(**source).items() if key[1:3] != ("store_logs", "audit")}
     assert {"rows", "histograms", "libraries", "referential_constraints", "user"} <= {key[0] for key in expected}
-    assert differences(expected, read_state(**login(platform, COPY))) == [
+    assert differences(expected, read_state(**login(platform, cluster))) == [
         "missing: tables_priv reports_app % reports report",  # dropped
         "missing: tables_priv store_app % store_logs audit",  # excluded
     ]
@@ -88,5 +93,28 @@ def test_a_restored_cluster_equals_its_source(platform: Platform, source: dict[s
     assert_restored(platform, source, done.outputs)
 
 
+def test_a_cloned_member_equals_the_source(platform: Platform, source: dict[str, Any], backup: str) -> None:
+    done = platform.succeeds("restore", cluster=CLONED, backup=backup, create="true", routers=0, clone="always")
+    assert done.outputs["members-online"] == "3"
+    assert_restored(platform, source, done.outputs, CLONED)
+
+
 def test_verify_backup_passes(platform: Platform, backup: str) -> None:
     assert platform.succeeds("verify-backup", cluster=SOURCE, backup=backup).outputs["verdict"] == "PASS"
+
+
+def test_an_underscore_in_a_grant_does_not_become_a_wildcard_on_a_cloned_member(platform: Platform) -> None:
+    try:
+        platform.succeeds("deploy-cluster", cluster="literal", servers=1, routers=0)
+        run_script(
+            login(platform, "literal"),
+            "SET GLOBAL partial_revokes = ON; CREATE SCHEMA app_1; CREATE SCHEMA app21;"
+            " CREATE TABLE app21.t (id INT PRIMARY KEY);"
+            " CREATE USER app IDENTIFIED BY 'app'; GRANT SELECT ON app_1.* TO app",
+        )
+        backup = platform.succeeds("backup", cluster="literal").outputs["backup"]
+        platform.succeeds("restore", cluster="literal-copy", backup=backup, create="true", routers=0, clone="always")
+        as_app = login(platform, "literal-copy") | {"user": "app", "password": "app"}
+        assert run_script(as_app, "SHOW SCHEMAS LIKE 'app%'") == [("app_1",)]
+    finally:
+        delete_clusters(platform, "literal", "literal-copy")
