@@ -10,7 +10,8 @@ from typing import Any
 from steps.dumps.ddl_reader import Statement, blank_quoted, statements
 from steps.dumps.metadata import RestorePlan
 from steps.log import log
-from steps.mysql.connection import query, refuses_statement, session, unquoted
+from steps.mysql import partial_revokes
+from steps.mysql.connection import query, refuses_statement, unquoted
 from steps.restore.missing import MissingObjects
 from steps.restore.rows import Target
 
@@ -87,22 +88,14 @@ def allow_partial_revokes(target: Target) -> None:
     A member that did not know of it would stop at the statement. One that joins later takes it from the accounts.
     """
     for address in (target.host, *target.others):
-        with session(address, target.port, target.credentials, what="a member") as connection:
-            if not query(connection, "SELECT @@global.partial_revokes")[0][0]:
-                query(connection, "SET PERSIST partial_revokes = ON")
-                log("partial-revokes-enabled", member=address)
+        partial_revokes.enable(address, target.credentials, target.port)
 
 
 def share_partial_revokes(target: Target) -> None:
-    """Enable partial_revokes on all members if one has it.
-
-    A clone copies accounts, but no persisted variables. Without this one, a grant on ``app_1`` also opens ``app21``.
-    """
-    for address in (target.host, *target.others):
-        with session(address, target.port, target.credentials, what="a member") as connection:
-            if query(connection, "SELECT @@global.partial_revokes")[0][0]:
-                allow_partial_revokes(target)
-                return
+    """Enable partial_revokes on all members if one has it: the loaded server need not be the primary any more."""
+    members = (target.host, *target.others)
+    if any(partial_revokes.is_enabled(address, target.credentials, target.port) for address in members):
+        allow_partial_revokes(target)
 
 
 def _has_wildcard(sql: str) -> bool:

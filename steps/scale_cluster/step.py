@@ -16,9 +16,11 @@ from steps.kube.pods import is_ready, name_of
 from steps.locks import cluster_lock
 from steps.locks.cluster_lock import locked_message
 from steps.log import log
+from steps.mysql import partial_revokes
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.old_volumes import OldVolumes
 from steps.mysql.set_primary import move_primary
+from steps.mysql.topology import Topology
 from steps.mysql.waiting import ClusterSnapshot, read_cluster, read_settled_cluster, wait_until
 from steps.options import dry_run as dry_run_option
 from steps.scale_cluster.plan import Action, CurrentSize, Plan, describe, plan
@@ -160,7 +162,8 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
                 return "; ".join(filter(None, [old.adopt(snapshot), missing])) if missing else ""
 
             goal = f"{cluster}: server {action.pod} ONLINE"
-            wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
+            joined = wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
+            _copy_partial_revokes(joined.topology, action.pod, credentials)
         case "move-primary":
             move_primary(kube, cluster, action.pod, credentials)
         case "remove-server":
@@ -184,6 +187,13 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
             wait_until(
                 kube, cluster, credentials, lambda _: _claim_unmet(kube, action.pod), what=goal, deadline=deadline
             )
+
+
+def _copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
+    """Let a new member read grants as the primary does."""
+    primary, added = topology.primary, topology.member_in_pod(pod)
+    if primary and added and partial_revokes.is_enabled(primary.address, credentials):
+        partial_revokes.enable(added.address, credentials)
 
 
 def _check_again(kube: Kube, cluster: str, credentials: Credentials, action: Action, allow_outage: bool) -> None:

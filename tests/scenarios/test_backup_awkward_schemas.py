@@ -103,7 +103,11 @@ def test_verify_backup_passes(platform: Platform, backup: str) -> None:
     assert platform.succeeds("verify-backup", cluster=SOURCE, backup=backup).outputs["verdict"] == "PASS"
 
 
-def test_an_underscore_in_a_grant_does_not_become_a_wildcard_on_a_cloned_member(platform: Platform) -> None:
+def test_an_underscore_in_a_grant_becomes_no_wildcard_on_cloned_or_added_members(platform: Platform) -> None:
+    def schemas_on_last_server() -> list[Any]:
+        as_app = login(platform, "literal-copy") | {"user": "app", "password": "app"}
+        return run_script(as_app, "SHOW SCHEMAS LIKE 'app%'")
+
     try:
         platform.succeeds("deploy-cluster", cluster="literal", servers=1, routers=0)
         run_script(
@@ -114,7 +118,8 @@ def test_an_underscore_in_a_grant_does_not_become_a_wildcard_on_a_cloned_member(
         )
         backup = platform.succeeds("backup", cluster="literal").outputs["backup"]
         platform.succeeds("restore", cluster="literal-copy", backup=backup, create="true", routers=0, clone="always")
-        as_app = login(platform, "literal-copy") | {"user": "app", "password": "app"}
-        assert run_script(as_app, "SHOW SCHEMAS LIKE 'app%'") == [("app_1",)]
+        assert schemas_on_last_server() == [("app_1",)]
+        platform.succeeds("scale-cluster", cluster="literal-copy", servers=4)
+        assert schemas_on_last_server() == [("app_1",)]
     finally:
         delete_clusters(platform, "literal", "literal-copy")
