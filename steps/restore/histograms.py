@@ -11,7 +11,7 @@ from steps.dumps.metadata import RestorePlan, TablePlan
 from steps.log import log
 from steps.mysql.connection import query, quoted
 from steps.restore.indexes import ALTER_TIMEOUT_SECONDS
-from steps.restore.missing import MissingObjects
+from steps.restore.missing import MOST_NAMES, MissingObjects
 from steps.restore.rows import Target
 
 
@@ -30,6 +30,9 @@ def create_histograms(target: Target, plan: RestorePlan, missing: MissingObjects
     with ThreadPoolExecutor(parallel) as pool:
         made = sum(pool.map(lambda pair: _create(target, pair[0], pair[1], missing), todo))
     log("histograms-created", tables=len(todo), histograms=made)
+    if target.others:
+        # The statement is replicated, but a read-only server ignores it (sql_admin.cc of 9.7.4, SERVER_READ_ONLY).
+        log("histograms-not-replicated", tables=[table.name for table in wanted[:MOST_NAMES]], members=target.others)
 
 
 def lacking(wanted: list[Histogram], there: list[Histogram]) -> list[Histogram]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ from backup_server import alone, lone_server, test_address, versity_bucket, wait
 from mysql_group import ROOT, Server, mysql_group
 
 from steps.backup.step import back_up
+from steps.binlogs.replay import executed
 from steps.dumps.histograms import read_histograms
 from steps.dumps.layout import Histogram, backup_prefix
 from steps.dumps.metadata import read_plan
@@ -327,7 +329,9 @@ def test_what_was_there_stays_where_its_successor_is_not_whole(connection: Any, 
     assert query(connection, f"SELECT id FROM {quoted(done.aside)}.orders") == [(5,)]
 
 
-def test_histograms_come_back(connection: Any, bucket: Bucket, tmp_path: Path) -> None:
+def test_histograms_come_back(
+    connection: Any, bucket: Bucket, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     made = (
         "CREATE SCHEMA s",
         "CREATE TABLE s.t (id INT PRIMARY KEY, a INT, b VARCHAR(9), `c'` INT, d INT)",
@@ -339,13 +343,16 @@ def test_histograms_come_back(connection: Any, bucket: Bucket, tmp_path: Path) -
     assert restored(source).verdict == "complete"
     there = [Histogram("a", 16), Histogram("b", 16), Histogram("c'", 7, auto_update=True), Histogram("d", 16)]
     assert read_histograms(connection) == {("s", "t"): there}
+    assert "histograms-not-replicated" not in capsys.readouterr().err
     clear(connection)
     done = restored(edited(source, tmp_path, "s@t.json", '"column": "d"', '"column": "id"'))
     assert (done.verdict, done.missing_objects) == ("incomplete", "histogram s.t: `id`")
     assert read_histograms(connection) == {("s", "t"): there[:3]}
 
 
-def test_a_backup_of_a_secondary_has_the_histograms_of_the_primary(bucket: Bucket, tmp_path: Path) -> None:
+def test_histograms_are_read_from_the_primary_and_a_restore_warns_that_secondaries_lack_them(
+    bucket: Bucket, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     addresses = [test_address(88, 43), test_address(88, 44)]
     with mysql_group(tmp_path, addresses), session(addresses[0], 3306, ROOT) as primary:
         query(primary, "CREATE SCHEMA s")
@@ -353,8 +360,16 @@ def test_a_backup_of_a_secondary_has_the_histograms_of_the_primary(bucket: Bucke
         query(primary, "ANALYZE TABLE s.t UPDATE HISTOGRAM ON a WITH 4 BUCKETS")
         group = majority_topology("two", 1, *read_views({"two-0": addresses[0], "two-1": addresses[1]}, ROOT))
         made = back_up(group, ROOT, bucket, "tiphys", Selection(), parallel=1, server="secondary")[0]
-    (table,) = read_plan(S3Source(bucket, backup_prefix(made.name))).tables
-    assert (made.pod, table.meta.histograms) == ("two-1", [Histogram("a", 4)])
+        assert made.pod == "two-1"
+        query(primary, "DROP SCHEMA s")
+        target = Target(addresses[0], ROOT, others=(addresses[1],))
+        restore_from(S3Source(bucket, backup_prefix(made.name)), target, name=made.name, only=[])
+        assert read_histograms(primary) == {("s", "t"): [Histogram("a", 4)]}
+        with session(addresses[1], 3306, ROOT, read_timeout=120) as secondary:
+            assert query(secondary, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 60)", [str(executed(primary))]) == [(0,)]
+            assert read_histograms(secondary) == {}
+    (warning,) = (json.loads(line) for line in capsys.readouterr().err.splitlines() if "not-replicated" in line)
+    assert (warning["level"], warning["tables"], warning["members"]) == ("warning", ["s.t"], [addresses[1]])
 
 
 def test_a_stored_column_keeps_the_day_that_it_was_for_the_writer(
