@@ -15,6 +15,7 @@ from steps.dumps.manifest import MANIFEST, File, Manifest
 from steps.dumps.scope import Scope
 from steps.dumps.source import Source, missing_file, read_all
 from steps.errors import BadParameters, Refused
+from steps.log import Progress
 
 CONCURRENCY = 8
 """Small files read at the same time: a schema of thousands of tables has thousands of them."""
@@ -238,8 +239,10 @@ def read_plan(
         )
     chosen = {schema: frozenset(t for s, t in tables if s == schema) for schema, _ in tables if schema not in only}
     names = [name for name in loadable if name in only or name in chosen or not (only or chosen)]
+    # A table has one JSON file, so this is an upper estimate. The end is not reported: most dumps take no time.
+    bar = Progress("backup metadata", sum(file.endswith(".json") for file in reader.sizes), "tables")
     with ThreadPoolExecutor(CONCURRENCY) as pool:
-        schemas = tuple(_schema(reader, pool, name, instance.basenames, chosen.get(name)) for name in names)
+        schemas = tuple(_schema(reader, pool, name, instance.basenames, chosen.get(name), bar) for name in names)
     return RestorePlan(
         place=source.place,
         fingerprint=fingerprint,
@@ -276,6 +279,7 @@ def _schema(
     name: str,
     basenames: Mapping[str, str],
     chosen: frozenset[str] | None,
+    bar: Progress,
 ) -> SchemaPlan:
     base = basenames.get(name, layout.escape(name))
     about = layout.Schema.parse(f"{base}.json", reader.read(f"{base}.json"))
@@ -291,7 +295,10 @@ def _schema(
         return about.basenames.get(item, f"{base}@{layout.escape(item)}")
 
     wanted = [table for table in about.tables if chosen is None or table in chosen]
-    tables = pool.map(lambda table: _table(reader, table, base_of(table)), wanted)
+    tables = []
+    for read in pool.map(lambda table: _table(reader, table, base_of(table)), wanted):
+        tables.append(read)
+        bar.advance(1)
     if chosen is not None:
         return SchemaPlan(name, {f"{base}.sql": reader.text(f"{base}.sql")}, tuple(tables), (), partial=True)
     views = pool.map(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 import random
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,7 @@ from steps.dumps.layout import InvalidDump
 from steps.dumps.metadata import ChunkFile, read_plan
 from steps.dumps.source import FolderSource
 from steps.errors import Temporary
+from steps.log import Progress
 from steps.mysql.connection import Credentials
 from steps.mysql.topology import Member, Topology, View
 from steps.restore import step as restore
@@ -217,6 +219,14 @@ def test_a_plan_names_every_file_of_rows() -> None:
     assert {chunk.file for chunk in plan.chunks} == {file.name for file in VECTOR.glob("*.zst")}
     assert {chunk.table for chunk in plan.chunks if "@p" in chunk.file} == {"code"}
     assert read_plan(FolderSource(VECTOR), ["shop"]).users == ""
+
+
+def test_a_plan_that_takes_long_to_read_reports_its_progress(monkeypatch, capsys) -> None:
+    monkeypatch.setattr(Progress, "pause", lambda *_: 0)
+    plan = read_plan(FolderSource(VECTOR))
+    reports = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
+    assert [(each["what"], each["done"]) for each in reports] == [("backup metadata", n) for n in range(1, 6)]
+    assert len(plan.tables) == 5 <= reports[-1]["total"]
 
 
 def test_a_dead_primary_is_not_taken_for_one(monkeypatch: pytest.MonkeyPatch) -> None:
