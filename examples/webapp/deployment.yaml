@@ -22,7 +22,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: webapp
-          image: ghcr.io/tiphys/webapp:0.1.0
+          image: ghcr.io/tiphys/webapp:0.2.0
           args: [serve]
           env:
             # Pods of the local platform share one machine: each listens on its own address only.

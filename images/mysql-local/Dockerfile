@@ -1,7 +1,7 @@
 # For tests and trials: MySQL, Router and the stand-in for Oracle's operator in one image (see README.md beside it).
 # Build from the top of the repository, on the image of the steps; the tag is MySQL's version:
 #   docker build -f images/mysql-local/Dockerfile -t ghcr.io/tiphys/mysql-local:9.7.4 .
-ARG STEP=ghcr.io/tiphys/step:0.1.0
+ARG STEP=ghcr.io/tiphys/step:0.2.0
 
 FROM ${STEP} AS mysql
 USER 0:0

@@ -183,7 +183,7 @@ def test_it_is_remembered_for_the_next_install() -> None:
 @pytest.mark.parametrize(
     "wrong",
     [
-        "registry.dba.test/step:0.1.0",
+        "registry.dba.test/step:0.2.0",
         "registry.dba.test/step@sha256:0",
         "Registry/Step",
         "https://dba.test/step",

@@ -231,7 +231,7 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"

@@ -306,7 +306,7 @@ spec:
                 name: tiphys-settings
                 key: s3-timeout-seconds
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -483,7 +483,7 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: runs/{{workflow.name}}/{{workflow.uid}}
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -553,7 +553,7 @@ spec:
             value: '{{workflow.name}}'
           - name: TIPHYS_ARTIFACT_FOLDER
             value: runs/{{workflow.name}}/{{workflow.uid}}
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -762,7 +762,7 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: runs/{{workflow.name}}/{{workflow.uid}}
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -834,7 +834,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -872,7 +872,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"

@@ -162,7 +162,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -319,7 +319,7 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: runs/{{workflow.name}}/{{workflow.uid}}
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -470,7 +470,7 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: runs/{{workflow.name}}/{{workflow.uid}}
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -566,7 +566,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -704,7 +704,7 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: runs/{{workflow.name}}/{{workflow.uid}}
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -780,7 +780,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"

@@ -283,7 +283,7 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -359,7 +359,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -565,7 +565,7 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"

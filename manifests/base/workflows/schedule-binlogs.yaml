@@ -176,7 +176,7 @@ spec:
                   name: tiphys-settings
                   key: s3-timeout-seconds
                   optional: true
-          image: ghcr.io/tiphys/step:0.1.0
+          image: ghcr.io/tiphys/step:0.2.0
           resources:
             limits:
               memory: "2Gi"

@@ -263,7 +263,7 @@ spec:
                 name: tiphys-settings
                 key: s3-timeout-seconds
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -435,7 +435,7 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -609,7 +609,7 @@ spec:
                 name: tiphys-settings
                 key: s3-timeout-seconds
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -704,7 +704,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"

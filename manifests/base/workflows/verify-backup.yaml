@@ -272,7 +272,7 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -433,7 +433,7 @@ spec:
                 name: tiphys-settings
                 key: s3-timeout-seconds
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -486,7 +486,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -633,7 +633,7 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -791,7 +791,7 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -938,7 +938,7 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "2Gi"
@@ -1074,7 +1074,7 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: runs/{{workflow.name}}/{{workflow.uid}}
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -1248,7 +1248,7 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: runs/{{workflow.name}}/{{workflow.uid}}
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
@@ -1332,7 +1332,7 @@ spec:
         env:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
-        image: ghcr.io/tiphys/step:0.1.0
+        image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
             memory: "512Mi"
