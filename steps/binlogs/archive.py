@@ -15,7 +15,6 @@ import re
 import secrets
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -23,7 +22,7 @@ from datetime import datetime
 from steps.binlogs.documents import FOLDER, DamagedArchive, History, Piece, Status, decode, encode
 from steps.dumps.encryption import Cipher
 from steps.s3.bucket import Bucket, ObjectNotFound
-from steps.s3.inventory import CONCURRENCY
+from steps.s3.parallel import map_ahead
 
 HISTORY, STATUS, START = "history.json", "status.json", "start.json"
 _PIECES_PER_FOLDER = 1000
@@ -87,9 +86,7 @@ class Archive:
 
     def pieces(self, numbers: range) -> Iterator[Piece]:
         """Yield manifests in order, reading several at a time."""
-        with ThreadPoolExecutor(CONCURRENCY) as pool:
-            for start in range(0, len(numbers), CONCURRENCY):
-                yield from pool.map(self.piece, numbers[start : start + CONCURRENCY])
+        return map_ahead(self.piece, numbers)
 
     def extent(self) -> Extent:
         """Return how far the history goes now; this takes a few requests however long it is."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import io
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
 from datetime import datetime
 from typing import IO, cast
@@ -123,19 +123,52 @@ def cipher_of(piece: Piece, keyring: Keyring | None) -> Cipher | None:
     return cipher
 
 
-@contextmanager
-def open_file(bucket: Bucket, piece: Piece, keyring: Keyring | None) -> Iterator[IO[bytes]]:
-    """Yield a piece as the binary log file that `mysqlbinlog` reads.
+def download(bucket: Bucket, piece: Piece) -> bytes:
+    """Return a piece's file as it is stored, for the `content` of `open_file` and `open_piece`.
 
     Raises:
         DamagedArchive: it is missing, or not what its manifest says.
     """
-    try:
+    with _reporting_damage(piece), closing(_CheckedFile(bucket, piece)) as stored:
+        content = b""
+        while len(content) <= piece.size and (part := stored.read(piece.size + 1)):
+            content += part
+        return content
+
+
+@contextmanager
+def open_file(
+    bucket: Bucket, piece: Piece, keyring: Keyring | None, content: bytes | None = None
+) -> Iterator[IO[bytes]]:
+    """Yield a piece as the binary log file that `mysqlbinlog` reads; it is streamed unless `content` is given.
+
+    Raises:
+        DamagedArchive: it is missing, or not what its manifest says.
+    """
+    with _reporting_damage(piece):
         cipher = cipher_of(piece, keyring)
-        with closing(_CheckedFile(bucket, piece)) as stored:
+        if content is not None and hashlib.sha256(content).hexdigest() != piece.sha256:
+            raise CorruptBinlog("its SHA-256 is not that of its manifest")
+        with closing(_CheckedFile(bucket, piece)) if content is None else io.BytesIO(content) as stored:
             compressed: Readable = cipher.open(piece.file, stored) if cipher else stored
             plain = zstandard.ZstdDecompressor().stream_reader(cast(IO[bytes], compressed))
             yield io.BufferedReader(cast(io.RawIOBase, plain), CHUNK_BYTES)
+
+
+@contextmanager
+def open_piece(
+    bucket: Bucket, piece: Piece, keyring: Keyring | None, content: bytes | None = None
+) -> Iterator[BinlogReader]:
+    """Yield a reader of a piece's transactions; errors are those of `open_file`, and the reader raises them too."""
+    with open_file(bucket, piece, keyring, content) as file:
+        file.read(len(MAGIC))
+        yield _PieceReader(piece, file.read)
+
+
+@contextmanager
+def _reporting_damage(piece: Piece) -> Iterator[None]:
+    try:
+        yield
     except (CorruptBinlog, DecryptionError, ObjectNotFound, zstandard.ZstdError) as error:
         raise DamagedArchive(
             f"The archived binlog {piece.file} with {piece.gtids} is damaged: {str(error).rstrip('.')}. Put it back "
@@ -143,12 +176,24 @@ def open_file(bucket: Bucket, piece: Piece, keyring: Keyring | None) -> Iterator
         ) from error
 
 
-@contextmanager
-def open_piece(bucket: Bucket, piece: Piece, keyring: Keyring | None) -> Iterator[BinlogReader]:
-    """Yield a reader of a piece's transactions; errors are those of `open_file`."""
-    with open_file(bucket, piece, keyring) as file:
-        file.read(len(MAGIC))
-        yield BinlogReader(file.read)
+class _PieceReader(BinlogReader):
+    """Raises DamagedArchive wherever it is read, even outside the `with` block that opened it."""
+
+    def __init__(self, piece: Piece, read: Callable[[int], bytes]) -> None:
+        super().__init__(read)
+        self._piece = piece
+
+    def __iter__(self) -> Iterator[Transaction | Event]:
+        with _reporting_damage(self._piece):
+            yield from super().__iter__()
+
+    def _events(self, first: Event, left: int) -> Iterator[Event]:
+        with _reporting_damage(self._piece):
+            yield from super()._events(first, left)
+
+    def _rest(self, data: bytes, length: int) -> Iterator[bytes]:
+        with _reporting_damage(self._piece):
+            yield from super()._rest(data, length)
 
 
 class _CheckedFile(ObjectStream):

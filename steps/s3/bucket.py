@@ -17,6 +17,7 @@ from typing import Any, Protocol
 from steps.errors import StepError, Temporary
 from steps.log import log
 from steps.s3.download import ObjectStream
+from steps.s3.parallel import THREADS
 from steps.s3.retry import ObjectNotFound, translate_errors, with_retries
 from steps.s3.settings import Settings
 
@@ -59,11 +60,15 @@ class Bucket:
     def from_environment(cls, *, connections: int = 32) -> Bucket:
         """Return the bucket that the environment names (`steps.s3.settings.VARIABLES`).
 
+        Args:
+            connections: Connections that the caller's own threads use. The pool also has room for one `map_ahead`.
+
         Raises:
             BadParameters: a setting is missing or cannot be right.
         """
         settings = Settings.read(os.environ)
-        return cls(settings.client(connections), settings.bucket, write=settings.write, checksum=settings.checksum)
+        client = settings.client(connections + THREADS)
+        return cls(client, settings.bucket, write=settings.write, checksum=settings.checksum)
 
     def close(self) -> None:
         """Close the connections."""

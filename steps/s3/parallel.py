@@ -1,0 +1,38 @@
+"""Concurrent requests whose results are used in order."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Generator, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
+from typing import TypeVar
+
+THREADS = 32
+"""Concurrent requests. At 30 ms each, these are more than one process has the CPU time to make."""
+WINDOW = 2 * THREADS
+"""Results that may be waiting for the caller."""
+
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
+
+
+def map_ahead(
+    function: Callable[[_Item], _Result], items: Iterable[_Item], window: int = WINDOW
+) -> Generator[_Result, None, None]:
+    """Yield `function(item)` for each item in order, computing up to `window` results ahead in threads.
+
+    An exception is raised at its item's turn. Closing the generator cancels the calls that have not started and waits
+    for the others.
+    """
+    pool = ThreadPoolExecutor(min(THREADS, window), thread_name_prefix="s3-ahead")
+    submitted = (pool.submit(function, item) for item in items)
+    try:
+        pending = deque(islice(submitted, 1))
+        while pending:
+            # The window grows by one with each result, so that the first does not compete with all the others.
+            pending.extend(islice(submitted, min(2, window - len(pending))))
+            yield pending.popleft().result()
+            pending = pending or deque(islice(submitted, 1))
+    finally:
+        pool.shutdown(cancel_futures=True)

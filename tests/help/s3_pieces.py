@@ -1,0 +1,63 @@
+"""A binlog archive in a real bucket, written by the archiver's PieceWriter from generated events."""
+
+import os
+import struct
+import uuid
+from datetime import UTC, datetime, timedelta
+from zlib import crc32
+
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import History, Piece
+from steps.binlogs.events import EPOCH, FORMAT_DESCRIPTION, GTID, HEADER, Event, Transaction
+from steps.binlogs.piece_file import PieceWriter
+from steps.dumps.manifest import Manifest
+from steps.mysql.gtid import Gtid, GtidSet
+
+WRITE_ROWS = 30
+PIECE_INTERVAL = timedelta(seconds=4)
+
+
+def event(kind, body):
+    data = HEADER.pack(0, kind, 1, HEADER.size + len(body) + 4, 0, 0) + body
+    return data + crc32(data).to_bytes(4, "little")
+
+
+class GeneratedArchive:
+    """Piece N holds transaction N + 1, which the reader accepts but a server would not."""
+
+    def __init__(self, bucket, keyring=None, first=0, age=timedelta(days=30)):
+        self.bucket, self.keyring, self.group = bucket, keyring, str(uuid.uuid4())
+        self.created = datetime.now(UTC).replace(microsecond=0) - age
+        cluster = f"c{self.group[:8]}"
+        history = History(namespace="tiphys", cluster=cluster, id="one", group=self.group, created=self.created)
+        self.archive = Archive(bucket, history)
+        self.last = Piece(number=first, known=self.gtids(0, first), newest=self.created)
+        self.archive.append(self.last)
+        self.archive.save_history()
+
+    def gtids(self, first, last=None):
+        """Return the transactions of the pieces `first` to `last`."""
+        return GtidSet({self.group: ((first + 1, (first if last is None else last) + 1),)})
+
+    def add(self, count=1, size=50):
+        for _ in range(count):
+            gtid, committed = Gtid(self.group, self.last.number + 2), self.last.newest + PIECE_INTERVAL
+            rows = event(WRITE_ROWS, os.urandom(size))
+            microseconds = ((committed - EPOCH) // timedelta.resolution).to_bytes(7, "little")
+            body = struct.pack("<x16sq17x7sB", uuid.UUID(self.group).bytes, gtid.number, microseconds, 254)
+            length = len(event(GTID, body)) + 8 + len(rows)
+            events = [Event(event(GTID, body + length.to_bytes(8, "little"))), Event(rows)]
+            writer = PieceWriter(self.archive, self.last, event(FORMAT_DESCRIPTION, b"\1"), "pod", self.keyring)
+            writer.add(Transaction(gtid, committed, length, iter(events)), events)
+            self.last = writer.finish()
+        return self
+
+    def back_up(self, number):
+        """Store the manifest of a backup that holds all pieces up to this one; return its name."""
+        cluster, time = self.archive.history.cluster, self.archive.piece(number).newest
+        name, gtids = f"{cluster}-{time:%Y%m%d-%H%M%S}", str(self.gtids(0, number))
+        source = {"cluster": cluster, "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}
+        times = dict.fromkeys(("begin", "end"), time.isoformat())
+        manifest = Manifest(name=name, gtid_executed=gtids, tables={}, files={}, **times, **source)
+        self.bucket.put(f"backups/{name}/tiphys.json", manifest.dump())
+        return name
