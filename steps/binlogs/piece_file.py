@@ -29,6 +29,7 @@ from steps.errors import StepError
 from steps.mysql.gtid import Gtid, GtidSet
 from steps.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
 from steps.s3.download import ObjectStream
+from steps.s3.retry import ObjectArchived
 
 PIECE_BYTES = 8 << 20
 """A piece ends when it has so many bytes of events."""
@@ -174,6 +175,8 @@ def _reporting_damage(piece: Piece) -> Iterator[None]:
             f"The archived binlog {piece.file} with {piece.gtids} is damaged: {str(error).rstrip('.')}. Put it back "
             "from a copy of the bucket, or choose a moment before it or a backup after it."
         ) from error
+    except ObjectArchived as error:
+        raise DamagedArchive(str(error)) from error
 
 
 class _PieceReader(BinlogReader):

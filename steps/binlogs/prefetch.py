@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Generator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, suppress
-from functools import partial
 
 from steps.binlogs.archive import Archive
+from steps.binlogs.bundles import Fetched, bundle_starts, pieces_of_bundle, read_bundle
 from steps.binlogs.documents import DamagedArchive, Piece
 from steps.binlogs.events import BinlogReader
 from steps.binlogs.piece_file import download, open_piece
@@ -17,6 +17,7 @@ from steps.s3.parallel import WINDOW, map_ahead
 
 SMALL_BYTES = 256 << 10
 """Files up to this size are downloaded ahead, so at most `WINDOW` times as much is in memory."""
+_BUNDLES_AHEAD = 4
 
 
 def open_pieces(
@@ -30,24 +31,50 @@ def open_pieces(
     Raises:
         DamagedArchive: a manifest or file is missing or damaged. The readers raise it too.
     """
-    while wanted and (numbers := _from_first_wanted(archive, numbers, wanted)):
+    remaining = wanted
+    while remaining and (numbers := _from_first_wanted(archive, numbers, remaining)):
         unwanted = 0
-        with closing(map_ahead(partial(_fetch, archive, wanted), numbers)) as fetched:
-            for piece, content in fetched:
+        with closing(fetch_pieces(archive, numbers, lambda piece: bool(piece.gtids & wanted))) as fetched:
+            for one in fetched:
+                if isinstance(one, DamagedArchive):
+                    raise one
                 numbers, unwanted = numbers[1:], unwanted + 1
-                if piece.gtids & wanted:
+                if one.piece.gtids & wanted:
                     unwanted = 0
-                    with open_piece(archive.bucket, piece, keyring, content) as reader:
-                        yield piece, reader
-                if unwanted == WINDOW or piece.known.contains(wanted):
-                    wanted -= piece.known
+                    with open_piece(archive.bucket, one.piece, keyring, one.content) as reader:
+                        yield one.piece, reader
+                # After a long run of unwanted pieces, a new bisection is faster than reading on.
+                if unwanted == WINDOW or one.piece.known.contains(remaining):
+                    remaining -= one.piece.known
                     break
 
 
-def _fetch(archive: Archive, wanted: GtidSet, number: int) -> tuple[Piece, bytes | None]:
-    piece = archive.piece(number)
-    small = piece.size <= SMALL_BYTES
-    return piece, download(archive.bucket, piece) if small and piece.gtids & wanted else None
+def fetch_pieces(
+    archive: Archive, numbers: range, needs_file: Callable[[Piece], bool]
+) -> Generator[Fetched | DamagedArchive, None, None]:
+    """Yield the manifest of each piece in order, or the reason why it cannot be read.
+
+    The file comes with it if a bundle holds it, or if it is small and `needs_file` is true of its manifest. A file that
+    cannot be read does not come, so that opening it reports the error.
+    """
+
+    def complete(item: tuple[int, Fetched | None]) -> Fetched | DamagedArchive:
+        try:
+            piece, content = item[1] or Fetched(archive.piece(item[0]))
+        except DamagedArchive as error:
+            return error
+        if content is None and 0 < piece.size <= SMALL_BYTES and needs_file(piece):
+            with suppress(DamagedArchive):
+                content = download(archive.bucket, piece)
+        return Fetched(piece, content)
+
+    def bundled() -> Iterator[tuple[int, Fetched | None]]:
+        for start, bundle in zip(starts, bundles, strict=True):
+            yield from ((number, bundle.get(number)) for number in pieces_of_bundle(start) if number in numbers)
+
+    starts = bundle_starts(numbers)
+    with closing(map_ahead(lambda start: read_bundle(archive, start), starts, _BUNDLES_AHEAD)) as bundles:
+        yield from map_ahead(complete, bundled())
 
 
 def _from_first_wanted(archive: Archive, numbers: range, wanted: GtidSet) -> range:

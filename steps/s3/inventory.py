@@ -4,15 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parsedate_to_datetime
+from itertools import islice
 
+from steps.errors import StepError, Temporary
+from steps.log import log
 from steps.s3.bucket import Bucket
+from steps.s3.parallel import map_ahead
 from steps.s3.retry import with_retries
 
 CONCURRENCY = 16
 """Requests at the same time, at most."""
+MAX_KEYS = 1000
+"""S3 lists or deletes at most this many keys in one request."""
 
 
 @dataclass(frozen=True)
@@ -42,6 +49,16 @@ def list_objects(bucket: Bucket, prefix: str) -> list[StoredObject]:
         return [StoredObject(str(one["Key"]), int(one["Size"]), one["LastModified"]) for one in found]
 
     return with_retries(f"list {prefix}", bucket.name, act)
+
+
+def list_page(bucket: Bucket, prefix: str, after: str, limit: int = MAX_KEYS) -> list[StoredObject]:
+    """Return the next objects of `prefix` after the key `after`: at most `limit`, and none only at the end."""
+    arguments = {"Bucket": bucket.name, "Prefix": prefix, "StartAfter": after, "MaxKeys": min(limit, MAX_KEYS)}
+    while True:
+        page = with_retries(f"list {prefix}", bucket.name, lambda: bucket.client.list_objects_v2(**arguments))
+        if (found := page.get("Contents", [])) or not page.get("IsTruncated"):
+            return [StoredObject(str(one["Key"]), int(one["Size"]), one["LastModified"]) for one in found]
+        arguments["ContinuationToken"] = page["NextContinuationToken"]  # a page can be empty and still not the last
 
 
 def server_time(bucket: Bucket) -> datetime:
@@ -76,9 +93,31 @@ def abort_upload(bucket: Bucket, upload: OpenUpload) -> None:
 
 
 def delete_objects(bucket: Bucket, keys: Iterable[str]) -> None:
-    """Delete objects, several at a time; one that is gone already is no error.
+    """Delete objects in batches; one that is gone already is no error. `keys` is read as the batches are sent.
 
-    One request each: not every S3 server knows how to delete many at once.
+    Keys whose deletion the server does not confirm are deleted with one request each, which reports any error.
     """
-    with ThreadPoolExecutor(CONCURRENCY) as pool:
-        list(pool.map(bucket.delete, keys))
+    remaining, refused = iter(keys), False
+
+    def delete_batch(batch: list[str]) -> list[str]:
+        nonlocal refused
+        if refused or len(batch) <= CONCURRENCY:  # so few take one round of single requests
+            return batch
+        request = {"Bucket": bucket.name, "Delete": {"Objects": [{"Key": key} for key in batch]}}
+        try:
+            answer = with_retries(
+                f"delete from {batch[0]}", bucket.name, lambda: bucket.client.delete_objects(**request)
+            )
+        except Temporary:
+            raise
+        except StepError as error:  # some servers lack DeleteObjects, or want a checksum that boto3 no longer sends
+            refused = True
+            log("batch-deletion-refused", reason=str(error))
+            return batch
+        deleted = {one["Key"] for one in answer.get("Deleted", [])}
+        return [key for key in batch if key not in deleted]
+
+    batches = iter(lambda: list(islice(remaining, MAX_KEYS)), [])
+    with closing(map_ahead(delete_batch, batches, 2)) as results, ThreadPoolExecutor(CONCURRENCY) as pool:
+        for unconfirmed in results:
+            list(pool.map(bucket.delete, unconfirmed))

@@ -53,6 +53,14 @@ class ObjectNotFound(StepError):
     """There is no object of this name."""
 
 
+class ObjectUnreadable(StepError):
+    """The server refuses a request for a reason that can concern a single object: its permissions, key or class."""
+
+
+class ObjectArchived(ObjectUnreadable):
+    """The object is in a storage class such as Glacier, from which it must be restored before it can be read."""
+
+
 @contextmanager
 def translate_errors(action: str, bucket: str) -> Iterator[None]:
     """Turn boto3's errors into the steps' own.
@@ -64,6 +72,7 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:
     Raises:
         ObjectNotFound: there is no such object.
         Temporary: the server is away, slow or failing, or what it got was damaged on its way.
+        ObjectUnreadable: access is denied, or the object is archived.
         StepError: anything else, such as a missing bucket or a refused key.
     """
     from botocore import exceptions as boto
@@ -78,7 +87,8 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:
             raise ObjectNotFound(f"{start}{error}") from error
         if code in _RETRYABLE or status in _RETRYABLE_STATUS or (code.isdigit() and int(code) in _RETRYABLE_STATUS):
             raise Temporary(f"{start}{error}") from error
-        raise StepError(
+        refused = ObjectUnreadable if code in ("AccessDenied", "403") or code.startswith("KMS.") else StepError
+        raise (ObjectArchived if code == "InvalidObjectState" else refused)(
             f"{start}{str(error).rstrip('.')}. {_HINTS.get(code, 'See the S3 server for the reason.')}"
         ) from error
     except (boto.NoCredentialsError, boto.PartialCredentialsError) as error:

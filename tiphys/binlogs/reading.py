@@ -6,7 +6,7 @@ import os
 import shutil
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import cached_property
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -14,8 +14,10 @@ from tempfile import TemporaryDirectory
 import click
 
 from steps.binlogs.archive import Archive, Extent, archives_of
+from steps.binlogs.bundles import Fetched
 from steps.binlogs.documents import FOLDER, DamagedArchive, Piece
 from steps.binlogs.piece_file import open_file, open_piece
+from steps.binlogs.prefetch import fetch_pieces
 from steps.dumps.encryption import SECRET, VARIABLES, Keyring
 from steps.s3.bucket import Bucket
 from tiphys.binlogs.summary import Summary, summarize
@@ -35,10 +37,10 @@ def read_extents(bucket: Bucket, namespace: str, cluster: str) -> tuple[list[Ext
     """Return a cluster's readable histories, the newest first, and what is wrong with the others."""
     extents, damage = [], list[str]()
     with _noting(damage):
-        for archive in archives_of(bucket, namespace, cluster):
+        for archive in archives_of(bucket, namespace, cluster, damage):
             with _noting(damage):
                 extents.append(archive.extent())
-    return extents, damage
+    return extents, damage + [one.damage for one in extents if one.damage]
 
 
 def no_archive(bucket: Bucket, namespace: str, cluster: str) -> ToolError:
@@ -78,8 +80,9 @@ class ArchiveReader:
 
     def search(self, window: Window, found: Callable[[Summary], None]) -> None:
         """Pass each transaction of a period to `found`, in commit order."""
-        for archive, piece in self._pieces(window):
-            with _noting(self.damage), open_piece(archive.bucket, piece, self._keyring_for(piece)) as reader:
+        for archive, (piece, content) in self._pieces(window):
+            keyring = self._keyring_for(piece)
+            with _noting(self.damage), open_piece(archive.bucket, piece, keyring, content) as reader:
                 for transaction in reader.transactions():
                     if window.begin <= transaction.committed <= window.end:
                         found(summarize(transaction, reader, archive.history.id))
@@ -96,11 +99,11 @@ class ArchiveReader:
             if any(folder.iterdir()):
                 raise ToolError(f"{folder} is not empty: name a new folder")
             with TemporaryDirectory(dir=folder, prefix="incomplete-") as staging:
-                for archive, piece in self._pieces(window):
+                for archive, (piece, content) in self._pieces(window):
                     path = Path(staging, Path(f"{archive.history.id}-{piece.number:010d}.binlog").name)
                     path.touch(0o600)
                     keyring = self._keyring_for(piece)
-                    with _noting(self.damage), open_file(archive.bucket, piece, keyring) as source:
+                    with _noting(self.damage), open_file(archive.bucket, piece, keyring, content) as source:
                         with path.open("wb") as target:
                             shutil.copyfileobj(source, target)
                         exported[path] = piece
@@ -120,18 +123,24 @@ class ArchiveReader:
     def _coverage(self, window: Window) -> str:
         return " and ".join(str(Window(one.begin, one.complete_until, window.focus)) for one in self._extents)
 
-    def _pieces(self, window: Window) -> Iterator[tuple[Archive, Piece]]:
+    def _pieces(self, window: Window) -> Iterator[tuple[Archive, Fetched]]:
+        def overlaps(piece: Piece) -> bool:
+            return bool(piece.first_commit and piece.first_commit <= window.end and piece.newest >= window.begin)
+
         for extent in self._overlapping(window):
             # From one earlier: `find` passes over a damaged manifest, which has to be reported.
             first = max(extent.find(lambda piece: piece.newest >= window.begin) - 1, extent.first.number)
             last = min(extent.find(lambda piece: piece.newest > window.end), extent.last.number)
-            quiet = not sys.stderr.isatty()
-            with click.progressbar(range(first, last + 1), label="Reading", file=sys.stderr, hidden=quiet) as numbers:
-                for number in numbers:
-                    with _noting(self.damage):
-                        piece = extent.archive.piece(number)
-                        if piece.first_commit and piece.first_commit <= window.end and piece.newest >= window.begin:
-                            yield extent.archive, piece
+            numbers, quiet = range(first, last + 1), not sys.stderr.isatty()
+            with (
+                closing(fetch_pieces(extent.archive, numbers, overlaps)) as fetched,
+                click.progressbar(fetched, len(numbers), label="Reading", file=sys.stderr, hidden=quiet) as shown,
+            ):
+                for one in shown:
+                    if isinstance(one, DamagedArchive):
+                        self.damage.append(str(one))
+                    elif overlaps(one.piece):
+                        yield extent.archive, one
 
     def _keyring_for(self, piece: Piece) -> Keyring | None:
         return self._keyring if piece.stored.get("encryption") else None

@@ -1,0 +1,67 @@
+"""Writes the bundles of a cluster's newest history, in a thread beside its archiver."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import islice
+
+from steps.binlogs.archive import Archive, archives_of, piece_number
+from steps.binlogs.bundles import BUNDLE_PIECES, BUNDLES, bundle_starts, is_bundle_key, write_bundle
+from steps.errors import StepError
+from steps.log import log
+from steps.s3.bucket import Bucket
+
+ROUND_SECONDS = 60.0
+BUNDLES_PER_ROUND = 10
+"""Limits the CPU time that a long history without bundles takes from the archiver."""
+
+
+class Bundler:
+    """Writes the missing bundles of one history, the newest first, because recoveries mostly need those."""
+
+    def __init__(self, archive: Archive) -> None:
+        self.archive = archive
+        keys = archive.bucket.keys(f"{archive.prefix}{BUNDLES}/")
+        self._written = {piece_number(key) for key in keys if is_bundle_key(key)}
+
+    def write_missing(self, limit: int | None = None) -> int:
+        """Write up to `limit` bundles whose pieces are complete; return how many."""
+        extent = self.archive.extent()
+        starts = bundle_starts(range(extent.first.number, extent.last.number + 1))
+        complete = (start for start in reversed(starts) if start + BUNDLE_PIECES - 1 <= extent.last.number)
+        missing = list(islice((start for start in complete if start not in self._written), limit))
+        for start in missing:
+            write_bundle(self.archive, start, extent.first.number)
+            self._written.add(start)
+        return len(missing)
+
+
+@contextmanager
+def bundling(bucket: Bucket, namespace: str, cluster: str) -> Iterator[None]:
+    """Write bundles while the block runs. Errors are logged, and the next round tries again."""
+    ended = threading.Event()
+
+    def run() -> None:
+        bundler, problem = None, ""
+        while not ended.wait(ROUND_SECONDS):
+            try:
+                for archive in archives_of(bucket, namespace, cluster)[:1]:
+                    if bundler is None or bundler.archive.prefix != archive.prefix:
+                        bundler = Bundler(archive)
+                    for _ in range(BUNDLES_PER_ROUND):
+                        if ended.is_set() or not bundler.write_missing(1):
+                            break
+                problem = ""
+            except StepError as error:
+                if problem != (problem := str(error)):
+                    log("bundle-not-written", reason=problem)
+
+    thread = threading.Thread(target=run, name="bundler", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join(timeout=5)  # a bundle is written in one request, so the process can end at any time

@@ -1,0 +1,97 @@
+"""Bundles: one object with a copy of the manifests and small files of 100 consecutive pieces.
+
+A bundle saves requests and is never the only copy. Readers use the pieces themselves for whatever a bundle lacks, or if
+it is missing or damaged. Manifests and files are copied as they are stored, so a bundle needs no key, and readers check
+its content as they check the originals.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import re
+from contextlib import suppress
+from typing import NamedTuple
+
+import zstandard
+
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import DamagedArchive, Document, Piece, decode, encode
+from steps.binlogs.piece_file import download
+from steps.s3.parallel import map_ahead
+from steps.s3.retry import ObjectNotFound, ObjectUnreadable
+
+BUNDLES = "bundles"
+BUNDLE_PIECES = 100
+BUNDLED_BYTES = 16 << 10
+"""Larger files are not copied, because applying their transactions takes longer than requesting them."""
+_WRITER_THREADS = 4
+_BUNDLE_KEY = re.compile(r".*/\d{7}/\d00\.json\.zst")
+
+
+class Fetched(NamedTuple):
+    """A piece's manifest, and its file as it is stored if that was downloaded too."""
+
+    piece: Piece
+    content: bytes | None = None
+
+
+def bundle_starts(numbers: range) -> range:
+    """Return the first number of each bundle that covers one of these pieces."""
+    return range(numbers.start - numbers.start % BUNDLE_PIECES, numbers.stop, BUNDLE_PIECES) if numbers else range(0)
+
+
+def pieces_of_bundle(start: int) -> range:
+    """Return the numbers that a bundle covers."""
+    return range(start, start + BUNDLE_PIECES)
+
+
+def bundle_key(archive: Archive, start: int) -> str:
+    """Return the key of the bundle that begins with this piece."""
+    return f"{archive.key_prefix(BUNDLES, start)}.json.zst"
+
+
+def is_bundle_key(key: str) -> bool:
+    """Return whether a key is that of a bundle, and not of a foreign object in the same folder."""
+    return _BUNDLE_KEY.fullmatch(key) is not None
+
+
+def write_bundle(archive: Archive, start: int, first: int = 0) -> None:
+    """Store a bundle whose last piece exists. Pieces before `first` and damaged ones are left out."""
+
+    def entry(number: int) -> Document:
+        found: Document = {}
+        with suppress(DamagedArchive):
+            piece = archive.piece(number)
+            found["manifest"] = piece.stored
+            if 0 < piece.size <= BUNDLED_BYTES and _matches(piece, content := download(archive.bucket, piece)):
+                found["file"] = base64.b64encode(content).decode()
+        return found
+
+    entries = map_ahead(entry, range(max(start, first), start + BUNDLE_PIECES), _WRITER_THREADS)
+    content = encode({"pieces": list(filter(None, entries))})
+    archive.bucket.put(bundle_key(archive, start), zstandard.ZstdCompressor(write_checksum=True).compress(content))
+
+
+def read_bundle(archive: Archive, start: int) -> dict[int, Fetched]:
+    """Return the pieces in a bundle by number; none if it is missing or cannot be read."""
+    key = bundle_key(archive, start)
+    with suppress(ObjectNotFound, ObjectUnreadable, DamagedArchive, zstandard.ZstdError):
+        # As a stream, because decompress() would allocate whatever size a damaged header states.
+        stream = zstandard.ZstdDecompressor().decompressobj()
+        content = stream.decompress(archive.bucket.get(key))
+        if stream.eof:
+            return decode(key, content, _parse)
+    return {}
+
+
+def _parse(document: Document) -> dict[int, Fetched]:
+    found = {}
+    for entry in document["pieces"]:
+        piece, content = Piece.parse(entry["manifest"]), base64.b64decode(entry.get("file", ""))
+        found[piece.number] = Fetched(piece, content if _matches(piece, content) else None)
+    return found
+
+
+def _matches(piece: Piece, content: bytes) -> bool:
+    return hashlib.sha256(content).hexdigest() == piece.sha256

@@ -1,0 +1,45 @@
+"""Checks, without downloading large files, that the pieces of a recovery are all there."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import DamagedArchive, Piece
+from steps.binlogs.piece_file import cipher_of
+from steps.binlogs.prefetch import fetch_pieces
+from steps.dumps.encryption import Keyring
+from steps.log import progress
+from steps.mysql.gtid import GtidSet
+
+
+def survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None) -> tuple[int, Piece | None]:
+    """Return the size of the largest transaction in the pieces that hold `wanted`, and the last of these pieces.
+
+    Raises:
+        DamagedArchive: a manifest cannot be read, or a file is missing or has the wrong size.
+        StepError: a piece's key is not given, or its manifest was changed.
+    """
+    missing, largest, last = wanted, 0, None
+    listed, sizes = "", dict[str, int]()
+    with (
+        progress("binlog manifests", len(numbers), "pieces") as bar,
+        closing(fetch_pieces(archive, numbers, lambda _: False)) as fetched,
+    ):
+        for one in fetched:
+            if isinstance(one, DamagedArchive):
+                raise one
+            piece, content = one
+            if piece.gtids & wanted:
+                cipher_of(piece, keyring)
+                if content is None and listed != (folder := piece.file.rpartition("/")[0] + "/"):
+                    listed, sizes = folder, archive.bucket.keys(folder)
+                if content is not None or sizes.get(piece.file) == piece.size:
+                    missing, largest, last = missing - piece.gtids, max(largest, piece.largest), piece
+            bar.advance(1)
+    if missing:
+        raise DamagedArchive(
+            f"The files with {missing} are missing or cut off in {archive.prefix}: nothing was changed. Put them "
+            "back from a copy of the bucket, or choose a moment before them or a backup after them."
+        )
+    return largest, last
