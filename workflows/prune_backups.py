@@ -15,7 +15,8 @@ These backups always stay: the newest one, the newest with a verification that p
 failed, and any that is being read. For empty rules, the cluster's annotation `tiphys.dev/prune-backups` counts (such as
 `keep-daily=14 keep-monthly=12`), else the defaults.
 
-Archived binlogs from before the oldest kept backup are removed too.
+Archived binlogs from before the oldest kept backup are removed too. A run waits only for other pruning of the same
+cluster, and backups, restores and drills do not wait for it.
 """
 
 
@@ -27,6 +28,7 @@ def build() -> WorkflowTemplate:
         summary="Removes the backups that no rule keeps.",
         description=DESCRIPTION,
         parameters=workflow_parameters([prune_backups]),
+        mutex="prune-backups-{{workflow.parameters.cluster}}",
         service_account="tiphys-backups",
     ) as template:
         container(prune_backups, s3=True)

@@ -8,57 +8,49 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import Any
 
 from steps.dumps.json_head import head_of
 from steps.dumps.layout import DONE, FOLDER, INSTANCE, InvalidDump, backup_prefix, loads
 from steps.dumps.manifest import FORMAT, FORMATS, MANIFEST
 from steps.dumps.source import S3Source
+from steps.dumps.verifications import FAIL, PASS, VERIFICATIONS, Verification, parse_time, read_verifications
 from steps.errors import BadParameters, StepError, Temporary
 from steps.log import log
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.s3.inventory import CONCURRENCY, OpenUpload, list_objects, list_uploads, server_time
-from steps.s3.retry import with_retries
+from steps.s3.retry import ObjectUnreadable, with_retries
 
-VERIFICATIONS = "verifications"
-"""Folder of the bucket: what each verification of a backup found, ``verifications/NAME/RUN.json``."""
+__all__ = [
+    "BACKUP_NAME",
+    "FAIL",
+    "HEAD_BYTES",
+    "OPERATOR_REQUESTS",
+    "PASS",
+    "VERIFICATIONS",
+    "Backup",
+    "Catalog",
+    "UnfinishedBackup",
+    "Verification",
+    "find_backup",
+    "finished_backups",
+    "parse_backup",
+    "parse_time",
+    "read_catalog",
+    "read_head",
+    "read_verifications",
+]
 
 OPERATOR_REQUESTS = "asked"
 """Folder of the bucket: an object for each dump that we asked the operator for and that is not finished."""
 
-PASS, FAIL = "PASS", "FAIL"
 HEAD_BYTES = 16 * 1024
 """Bytes of a tiphys.json that are read first; what a list shows stands in front of tables and files."""
 
 BACKUP_NAME = re.compile(r"(?P<cluster>[a-z]([a-z0-9-]*[a-z0-9])?)-\d{8}-\d{6}")
 """Name of a backup that this program made."""
-
-
-@dataclass(frozen=True)
-class Verification:
-    """What the last verification of a backup found.
-
-    Attributes:
-        verdict: PASS, FAIL or what else the verification says.
-        at: when it ended.
-        rto_seconds: how long the restore took, None where it did not come to its end.
-        rpo_seconds: age of the backup when it was verified.
-        run: name of the workflow.
-        report: key of its report in the bucket.
-        full: whether it was restored; otherwise its files were read and no more.
-        sound: whether nothing was wrong with the backup; a FAIL may also be a budget that was broken.
-    """
-
-    verdict: str
-    at: datetime
-    rto_seconds: float | None
-    rpo_seconds: float | None
-    run: str
-    report: str
-    full: bool = True
-    sound: bool = False
 
 
 @dataclass(frozen=True)
@@ -81,6 +73,7 @@ class Backup:
         include: patterns of what was wanted only; empty for everything.
         exclude: patterns of what was left out.
         omitted: broken views, which are not in it.
+        verification_unreadable: S3 refuses to return one of its verification records, so its verdict may be another.
     """
 
     name: str
@@ -98,6 +91,7 @@ class Backup:
     include: tuple[str, ...] = ()
     exclude: tuple[str, ...] = ()
     omitted: tuple[str, ...] = ()
+    verification_unreadable: bool = False
 
     @property
     def selection(self) -> str:
@@ -143,7 +137,7 @@ class Catalog:
         at: when it was looked at, by the server's clock.
         backups: the finished ones, the newest moment first.
         unfinished: the others, the newest first.
-        unreadable: name, and why its tiphys.json cannot be read: damaged, or of a newer version.
+        unreadable: name, and why its tiphys.json cannot be read: damaged, archived, denied, or of a newer version.
     """
 
     at: datetime
@@ -170,19 +164,23 @@ def read_catalog(bucket: Bucket, *, leftovers: bool = True) -> Catalog:
 
     Raises:
         Temporary: S3 is away.
-        StepError: it refuses.
+        StepError: it refuses the listing, or denies access to every backup.
     """
-    at = server_time(bucket)
+    at, refused = server_time(bucket), set[str]()
     with ThreadPoolExecutor(CONCURRENCY) as pool:
-        verified = pool.submit(read_verifications, bucket)
+        verified = pool.submit(read_verifications, bucket, refused)
         folders = bucket.folders(f"{FOLDER}/")
         heads = list(pool.map(lambda name: _head_or_error(bucket, name), folders))
         documents = {name: head for name, head in zip(folders, heads, strict=True) if isinstance(head, dict)}
-        unreadable = {name: head for name, head in zip(folders, heads, strict=True) if isinstance(head, str)}
+        errors = {name: head for name, head in zip(folders, heads, strict=True) if isinstance(head, StepError)}
+        if errors and not documents and all(type(error) is ObjectUnreadable for error in errors.values()):
+            raise next(iter(errors.values()))  # the credentials lack a permission
+        unreadable = {name: str(error) for name, error in errors.items()}
         made = []
         for name, document in documents.items():
             try:
-                made.append(parse_backup(name, document, verified.result().get(name)))
+                backup = parse_backup(name, document, verified.result().get(name))
+                made.append(replace(backup, verification_unreadable=name in refused))
             except InvalidDump as error:
                 unreadable[name] = str(error)
         unfinished: list[UnfinishedBackup] = []
@@ -218,18 +216,18 @@ def read_head(bucket: Bucket, name: str) -> dict[str, Any]:
     return found if all(field in found for field in _REQUIRED) else loads(MANIFEST, bucket.get(key))
 
 
-def _head_or_error(bucket: Bucket, name: str) -> dict[str, Any] | str | None:
+def _head_or_error(bucket: Bucket, name: str) -> dict[str, Any] | StepError | None:
     try:
         return read_head(bucket, name)
     except ObjectNotFound:
         return None
-    except InvalidDump as error:
-        return str(error)
+    except (InvalidDump, ObjectUnreadable) as error:
+        return error
     except Temporary:
         raise
     except StepError as error:
         if "InvalidRange" in str(error):  # an object without a byte
-            return f"{MANIFEST} is empty"
+            return InvalidDump(f"{MANIFEST} is empty")
         raise
 
 
@@ -271,51 +269,6 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error
 
 
-def parse_time(text: str) -> datetime:
-    """Return an ISO time; UTC where it names no zone."""
-    made = datetime.fromisoformat(text)
-    return made if made.tzinfo else made.replace(tzinfo=UTC)
-
-
-def read_verifications(bucket: Bucket) -> dict[str, Verification]:
-    """Return the last verification of each backup that has one, by its name.
-
-    One that only read the files, and found nothing wrong with them, does not hide one that restored it.
-    """
-    keys = [one.key for one in list_objects(bucket, f"{VERIFICATIONS}/") if one.key.endswith(".json")]
-    with ThreadPoolExecutor(CONCURRENCY) as pool:
-        made = list(pool.map(lambda key: _verification(bucket, key), keys))
-    found: dict[str, Verification] = {}
-    for key, one in zip(keys, made, strict=True):
-        name = key.split("/")[1]
-        if one and (name not in found or _precedence(one) > _precedence(found[name])):
-            found[name] = one
-    return found
-
-
-def _precedence(one: Verification) -> tuple[bool, datetime]:
-    return one.full or (one.verdict != PASS and not one.sound), one.at
-
-
-def _verification(bucket: Bucket, key: str) -> Verification | None:
-    try:
-        document = loads(key, bucket.get(key))
-        rto, rpo = (document.get(key) for key in ("rtoSeconds", "rpoSeconds"))
-        return Verification(
-            verdict=str(document["verdict"]),
-            at=parse_time(str(document["at"])),
-            rto_seconds=None if rto is None else float(rto),
-            rpo_seconds=None if rpo is None else float(rpo),
-            run=str(document.get("run") or ""),
-            report=str(document.get("report") or ""),
-            full=document.get("mode", "full") == "full",
-            sound=bool(document.get("sound", False)),
-        )
-    except (ObjectNotFound, InvalidDump, KeyError, TypeError, ValueError) as error:
-        log("verification-unreadable", key=key, why=str(error))
-        return None
-
-
 def _unfinished(
     bucket: Bucket, pool: ThreadPoolExecutor, without: Sequence[str], folders: set[str]
 ) -> list[UnfinishedBackup]:
@@ -349,7 +302,7 @@ def _is_ours(bucket: Bucket, name: str, keys: Sequence[str]) -> bool:
             return str(loads(INSTANCE, bucket.get(backup_prefix(name) + INSTANCE)).get("dumper", "")).startswith(
                 "tiphys "
             )
-    except (ObjectNotFound, InvalidDump):
+    except (ObjectNotFound, ObjectUnreadable, InvalidDump):
         return False
     return BACKUP_NAME.fullmatch(name) is not None and backup_prefix(name) + DONE not in keys
 

@@ -3,22 +3,26 @@
 A backup needs all that follows it, so a history is only ever cut at its start. Restores are protected by the lease on
 their backup, which keeps that backup. Each removal is recorded in one object before anything is deleted: readers never
 meet a half-removed history, and the next run finishes what a killed one began.
+
+The cost depends on what is removed, not on what stays. A file whose archiver was killed before it wrote the manifest is
+therefore not searched for, and is deleted together with the piece of its number.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from steps.binlogs.archive import HISTORY, START, STATUS, Archive, Extent, is_piece_key, piece_number, read_archive
+from steps.binlogs.archive import HISTORY, START, STATUS, Archive, read_archive
 from steps.binlogs.documents import FOLDER, DamagedArchive
 from steps.binlogs.spans import belongs_to, gtids_of
 from steps.dumps import layout
 from steps.dumps.catalog import BACKUP_NAME, Backup, read_catalog
-from steps.log import log
+from steps.log import Progress, log, progress
+from steps.prune_backups.piece_listing import objects_of_history, objects_of_pieces
+from steps.prune_backups.piece_search import PieceSearch
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.s3.inventory import StoredObject, abort_upload, delete_objects, list_objects, list_uploads
 
@@ -85,7 +89,7 @@ def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[s
 
 
 class _Pruner:
-    """Prunes one history, a folder of pieces at a time: it may have millions of objects."""
+    """Prunes one history."""
 
     def __init__(self, bucket: Bucket, name: str, now: datetime, dry_run: bool) -> None:
         self._bucket, self._prefix, self._dry_run = bucket, f"{FOLDER}/{name}/", dry_run
@@ -107,63 +111,62 @@ class _Pruner:
     def _prune(self, archive: Archive, needs: _Needs, created: datetime | None) -> None:
         if archive.prefix != self._prefix:
             raise DamagedArchive(f"it is a copy of {archive.history.name}")
-        extent = archive.extent()
-        needed = dict(_first_needed_pieces(extent, needs))
-        if not needed:
-            if archive.history.created != created and self._is_silent(extent):
-                self._remove_all()
+        search = PieceSearch(archive)
+        if archive.history.created != created and not any(_first_needed_pieces(search, needs)):
+            search = PieceSearch(archive, exact=True)
+            if not any(_first_needed_pieces(search, needs)) and self._is_silent(search):
+                self._remove_all(2 * (search.last_number - search.first.number + 1))
                 return
-            needed = {"it continues no backup, so only its last day stays": _piece_at(extent, self._stale_before)}
+        needed = dict(_first_needed_pieces(search, needs)) or {
+            "it continues no backup, so only its last day stays": _piece_at(search, self._stale_before)
+        }
         self._result.reason = min(needed, key=needed.__getitem__)
-        start = _readable_predecessor(extent, needed[self._result.reason])
-        if start > extent.first.number and not self._dry_run:
-            archive.save_start(start)
         self._abort_uploads()
-        for objects in self._folders("pieces"):
-            self._delete(old := [one for one in objects if piece_number(one.key) < start])
-            if len(old) < len(objects):
-                break
-        for objects in self._folders("files"):
-            self._delete(list(self._unused_files(extent, start, objects)))
+        self._cut(search, needed[self._result.reason])
 
-    def _is_silent(self, extent: Extent) -> bool:
-        keys = (self._prefix + STATUS, extent.archive.manifest_key(extent.last.number))
+    def _cut(self, search: PieceSearch, needed: int) -> None:
+        """Remove the pieces before the predecessor of `needed`. Thus the last one stays, which the archiver needs."""
+        archive, (start, deleted_before) = search.archive, search.start
+        kept = search.at_or_before(needed - 1).number
+        if kept > search.first.number or (search.damage and needed > kept):
+            start = kept
+        if start <= deleted_before:
+            return
+        if not self._dry_run:
+            archive.save_start(start, deleted_before)
+        numbers = range(deleted_before, start)
+        self._delete(objects_of_pieces(archive, numbers), 2 * ((start - search.start.piece) or len(numbers)))
+        if not self._dry_run:
+            archive.save_start(start, start)
+
+    def _is_silent(self, search: PieceSearch) -> bool:
+        keys = (self._prefix + STATUS, search.archive.manifest_key(search.last_number))
         return all(one.modified < self._stale_before for key in keys for one in list_objects(self._bucket, key))
 
-    def _unused_files(self, extent: Extent, start: int, files: Sequence[StoredObject]) -> Iterator[StoredObject]:
-        """Yield the files before `start`, and those whose archiver was killed before it wrote their manifest."""
-        files_per_piece = Counter(piece_number(one.key) for one in files)
-        for one in files:
-            number, stale = piece_number(one.key), one.modified < self._stale_before
-            if number < start or (stale and number > extent.last.number):
-                yield one
-            elif stale and files_per_piece[number] > 1:
-                with suppress(DamagedArchive):
-                    if extent.archive.piece(number).file != one.key:
-                        yield one
-
-    def _remove_all(self) -> None:
+    def _remove_all(self, expected: int = 0) -> None:
         self._result.reason = "its cluster is gone, and it continues no backup"
         if not self._dry_run:
             self._bucket.put(self._prefix + TOMBSTONE, b"")
         for name in (HISTORY, STATUS, START):
-            self._delete(list_objects(self._bucket, self._prefix + name))
+            delete_objects(self._bucket, self._counted(list_objects(self._bucket, self._prefix + name)))
         self._abort_uploads()
-        for kind in ("pieces", "files"):
-            for objects in self._folders(kind):
-                self._delete(objects)
+        self._delete(objects_of_history(self._bucket, self._prefix), expected)
         if not self._dry_run:
             self._bucket.delete(self._prefix + TOMBSTONE)
 
-    def _folders(self, kind: str) -> Iterator[list[StoredObject]]:
-        for folder in sorted(self._bucket.folders(prefix := f"{self._prefix}{kind}/")):
-            yield [one for one in list_objects(self._bucket, f"{prefix}{folder}/") if is_piece_key(one.key)]
+    def _delete(self, objects: Iterable[StoredObject], expected: int) -> None:
+        with progress("binlog objects", expected, "objects") as bar:
+            delete_objects(self._bucket, self._counted(objects, bar))
 
-    def _delete(self, objects: Sequence[StoredObject]) -> None:
-        self._result.objects += len(objects)
-        self._result.bytes += sum(one.size for one in objects)
-        if not self._dry_run:
-            delete_objects(self._bucket, (one.key for one in objects))
+    def _counted(self, objects: Iterable[StoredObject], bar: Progress | None = None) -> Iterator[str]:
+        """Add objects to the result, and yield their keys unless this is a dry run."""
+        for one in objects:
+            self._result.objects += 1
+            self._result.bytes += one.size
+            if bar:
+                bar.advance(1)
+            if not self._dry_run:
+                yield one.key
 
     def _abort_uploads(self) -> None:
         for upload in list_uploads(self._bucket, self._prefix):
@@ -173,26 +176,20 @@ class _Pruner:
                     abort_upload(self._bucket, upload)
 
 
-def _first_needed_pieces(extent: Extent, needs: _Needs) -> Iterator[tuple[str, int]]:
+def _first_needed_pieces(search: PieceSearch, needs: _Needs) -> Iterator[tuple[str, int]]:
     """Yield who needs a history, and from which piece on."""
-    history = extent.archive.history
+    history = search.archive.history
     held = {one.name: gtids_of(one) for one in needs.backups if belongs_to(one, history)}
-    if continued := {name: gtids for name, gtids in held.items() if gtids.contains(extent.first.before)}:
+    if continued := {name: gtids for name, gtids in held.items() if gtids.contains(search.first.before)}:
         oldest = min(continued, key=lambda name: len(continued[name]))
-        first = extent.find(lambda piece: not all(gtids.contains(piece.known) for gtids in continued.values()))
+        first = search.find(lambda piece: not all(gtids.contains(piece.known) for gtids in continued.values()))
         yield f"backup {oldest} needs the rest", first
+    if search.damage and (older := held.keys() - continued.keys()):
+        yield f"backup {min(older)} may need pieces that cannot be read: {search.damage}", 0
     for name, started in needs.pending.items():
-        if history.created <= started and (continued or started - GRACE <= extent.complete_until):
-            yield f"the unfinished or unreadable backup {name} may need the rest", _piece_at(extent, started - GRACE)
+        if history.created <= started and (continued or started - GRACE <= search.complete_until):
+            yield f"the unfinished or unreadable backup {name} may need the rest", _piece_at(search, started - GRACE)
 
 
-def _piece_at(extent: Extent, time: datetime) -> int:
-    return extent.find(lambda piece: piece.newest >= time)
-
-
-def _readable_predecessor(extent: Extent, number: int) -> int:
-    """Return the piece to start with so that `number` follows. Thus the last one stays, which the archiver needs."""
-    for candidate in range(number - 1, extent.first.number, -1):
-        with suppress(DamagedArchive):
-            return extent.archive.piece(candidate).number
-    return extent.first.number
+def _piece_at(search: PieceSearch, time: datetime) -> int:
+    return search.find(lambda piece: piece.newest >= time)

@@ -75,6 +75,7 @@ class Candidate:
         verdict: of its last verification; empty where there was none.
         read: whether somebody reads it now.
         selection: what of the cluster it holds; empty for all.
+        verdict_unreadable: whether one of its verification records cannot be read.
     """
 
     name: str
@@ -82,6 +83,7 @@ class Candidate:
     verdict: str = ""
     read: bool = False
     selection: str = ""
+    verdict_unreadable: bool = False
 
 
 @dataclass(frozen=True)
@@ -158,6 +160,8 @@ def _never_removed(ordered: Sequence[Candidate]) -> dict[str, tuple[str, ...]]:
     for one in ordered:
         if one.read:
             add(one, "being read")
+        if one.verdict_unreadable:
+            add(one, "unreadable verification")
     return found
 
 

@@ -3,6 +3,9 @@
 A backup goes in an order that leaves none half there, wherever it breaks off: what its ``tiphys.json`` holds is noted
 under ``removing/NAME``, the ``tiphys.json`` itself goes, readers are looked for once more, and then goes the rest. The
 next run ends what this one began.
+
+Backups and restores may run at the same time: their leases protect them. Two runs for one cluster must not, so the
+template has a mutex of its own.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ from steps.prune_backups.binlogs import PrunedHistory, prune_binlogs
 from steps.prune_backups.retention import Candidate, Decision, RetentionRules, decide
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.s3.inventory import OpenUpload, abort_upload, delete_objects, list_objects, list_uploads, server_time
+from steps.s3.retry import ObjectUnreadable
 
 ANNOTATION = "tiphys.dev/prune-backups"
 """Of an InnoDBCluster: its own rules, such as ``keep-daily=14 keep-monthly=12``."""
@@ -197,7 +201,7 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
             plan.leftovers.append(one)
     for name, why in catalog.unreadable.items():
         if _cluster_of(name) == cluster:
-            plan.notes.append(f"{name}: not removed, since nobody knows what it is: {why}")
+            plan.notes.append(f"{name}: not removed, because it cannot be read: {why}")
     unfinished = {one.name for one in mine}
     plan.uploads.extend(
         one
@@ -232,7 +236,7 @@ def check_known(plan: PrunePlan, catalog: Catalog, cluster: str, namespace: str)
 
 
 def _candidate(one: Backup, read: dict[str, list[str]]) -> Candidate:
-    return Candidate(one.name, one.begin, one.verdict, one.name in read, one.selection)
+    return Candidate(one.name, one.begin, one.verdict, one.name in read, one.selection, one.verification_unreadable)
 
 
 def _cluster_of(name: str) -> str:
@@ -299,6 +303,9 @@ def remove(bucket: Bucket, name: str) -> bool:
         content = bucket.get(manifest)
     except ObjectNotFound:
         return True  # somebody else removed it
+    except ObjectUnreadable as error:
+        log("removal-skipped", what=f"{name}: {error}")
+        return False
     bucket.put(note, content)
     bucket.delete(manifest)
     if _is_being_read(bucket, name):
@@ -340,7 +347,13 @@ def finish_removals(bucket: Bucket, cluster: str, namespace: str, dry_run: bool)
     """End the removals that an earlier run began and did not end."""
     for note in bucket.keys(f"{REMOVING}/"):
         name = note.split("/")[1]
-        content = bucket.get(note)
+        try:
+            content = bucket.get(note)
+        except ObjectNotFound:
+            continue  # the pruning of another cluster has finished it
+        except ObjectUnreadable as error:
+            log("removal-skipped", what=f"{name}: {error}")
+            continue
         head = head_of(content)
         if (head.get("cluster"), head.get("namespace")) != (cluster, namespace):
             continue

@@ -7,14 +7,13 @@ from datetime import UTC, datetime, timedelta
 from zlib import crc32
 
 from steps.binlogs.archive import Archive
-from steps.binlogs.documents import History, Piece
+from steps.binlogs.documents import History, Piece, Status
 from steps.binlogs.events import EPOCH, FORMAT_DESCRIPTION, GTID, HEADER, Event, Transaction
 from steps.binlogs.piece_file import PieceWriter
 from steps.dumps.manifest import Manifest
 from steps.mysql.gtid import Gtid, GtidSet
 
 WRITE_ROWS = 30
-PIECE_INTERVAL = timedelta(seconds=4)
 
 
 def event(kind, body):
@@ -25,11 +24,12 @@ def event(kind, body):
 class GeneratedArchive:
     """Piece N holds transaction N + 1, which the reader accepts but a server would not."""
 
-    def __init__(self, bucket, keyring=None, first=0, age=timedelta(days=30)):
+    def __init__(self, bucket, keyring=None, first=0, interval=timedelta(seconds=4)):
         self.bucket, self.keyring, self.group = bucket, keyring, str(uuid.uuid4())
-        self.created = datetime.now(UTC).replace(microsecond=0) - age
-        cluster = f"c{self.group[:8]}"
-        history = History(namespace="tiphys", cluster=cluster, id="one", group=self.group, created=self.created)
+        self.created = datetime.now(UTC).replace(microsecond=0) - timedelta(days=200)
+        self.interval = interval
+        self.first, self.cluster, name = first, f"c{self.group[:8]}", f"{self.created:%Y%m%d-%H%M%S}-0"
+        history = History(namespace="tiphys", cluster=self.cluster, id=name, group=self.group, created=self.created)
         self.archive = Archive(bucket, history)
         self.last = Piece(number=first, known=self.gtids(0, first), newest=self.created)
         self.archive.append(self.last)
@@ -41,7 +41,7 @@ class GeneratedArchive:
 
     def add(self, count=1, size=50):
         for _ in range(count):
-            gtid, committed = Gtid(self.group, self.last.number + 2), self.last.newest + PIECE_INTERVAL
+            gtid, committed = Gtid(self.group, self.last.number + 2), self.last.newest + self.interval
             rows = event(WRITE_ROWS, os.urandom(size))
             microseconds = ((committed - EPOCH) // timedelta.resolution).to_bytes(7, "little")
             body = struct.pack("<x16sq17x7sB", uuid.UUID(self.group).bytes, gtid.number, microseconds, 254)
@@ -50,11 +50,15 @@ class GeneratedArchive:
             writer = PieceWriter(self.archive, self.last, event(FORMAT_DESCRIPTION, b"\1"), "pod", self.keyring)
             writer.add(Transaction(gtid, committed, length, iter(events)), events)
             self.last = writer.finish()
+        status = Status(
+            written=self.last.newest, piece=self.last.number, complete_until=self.last.newest, max_lag_seconds=10
+        )
+        self.archive.save_status(status)
         return self
 
     def back_up(self, number):
         """Store the manifest of a backup that holds all pieces up to this one; return its name."""
-        cluster, time = self.archive.history.cluster, self.archive.piece(number).newest
+        cluster, time = self.cluster, self.archive.piece(number).newest
         name, gtids = f"{cluster}-{time:%Y%m%d-%H%M%S}", str(self.gtids(0, number))
         source = {"cluster": cluster, "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}
         times = dict.fromkeys(("begin", "end"), time.isoformat())

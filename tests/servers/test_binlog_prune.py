@@ -146,23 +146,24 @@ def test_a_history_without_backups_goes_only_when_its_cluster_and_archiver_are_g
     assert bucket.keys("") == {}
 
 
-def test_orphans_and_uploads_go_after_a_day_and_foreign_objects_stay(shop, bucket, folder):
-    def litter():
-        keys = {shop.archive.new_file_key(number) for number in (1000, LAST + 1)}
-        for key in keys:
-            bucket.put(key, b"x")
-        return keys, bucket.client.create_multipart_upload(Bucket=bucket.name, Key=key)["UploadId"]
+def test_orphans_go_with_their_piece_and_uploads_after_a_day_and_foreign_objects_stay(shop, bucket, folder):
+    def upload():
+        key = shop.archive.new_file_key(LAST + 1)
+        return bucket.client.create_multipart_upload(Bucket=bucket.name, Key=key)["UploadId"]
 
-    shop.back_up(FIRST)
-    bucket.put(f"{shop.archive.prefix}pieces/0000000/notes.txt", b"x")
-    bucket.put("binlogs/tiphys/shop/begun/pieces/0000000/000.json", b"x")
-    before = set(bucket.keys(""))
-    litter()
+    foreign = {f"{shop.archive.prefix}pieces/0000000/998.txt", "binlogs/tiphys/shop/begun/pieces/0000000/000.json"}
+    orphans = {shop.archive.new_file_key(number) for number in (998, 999, 999)}
+    for key in foreign | orphans:
+        bucket.put(key, b"x")
+    upload()
     let_days_pass(folder)
-    young, upload = litter()
+    young, oldest = upload(), shop.back_up(1000)
+    shop.back_up(1001)
     shop.prune()
-    assert set(bucket.keys("")) == before | young
-    assert [one.id for one in list_uploads(bucket, "binlogs/")] == [upload]
+    assert [one.id for one in list_uploads(bucket, "binlogs/")] == [young]
+    bucket.delete(f"backups/{oldest}/tiphys.json")
+    shop.prune()
+    assert set(bucket.keys("")) & (foreign | orphans) == foreign
 
 
 def test_a_damaged_manifest_never_becomes_the_first(shop, bucket):

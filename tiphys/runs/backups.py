@@ -33,7 +33,7 @@ def decisions(
     for cluster, backup_namespace in sorted({(one.cluster, one.namespace) for one in catalog.backups}):
         rules = read_rules(known.get(cluster) if backup_namespace == namespace else None, {})
         candidates = [
-            Candidate(one.name, one.begin, one.verdict, one.name in read, one.selection)
+            Candidate(one.name, one.begin, one.verdict, one.name in read, one.selection, one.verification_unreadable)
             for one in catalog.of(cluster, backup_namespace)
         ]
         decided |= {one.name: one for one in decide(candidates, rules, catalog.at)}
