@@ -1,0 +1,26 @@
+"""Adds a delay to each request of an S3 client, and records the requests."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from steps.s3.bucket import Bucket
+
+
+@contextmanager
+def delayed(bucket: Bucket, seconds: float) -> Iterator[list[tuple[str, str]]]:
+    """Delay each request during the block; yield a list that receives the method and URL of each."""
+    requests: list[tuple[str, str]] = []
+
+    def wait(request: Any, **_: object) -> None:
+        requests.append((request.method, request.url))
+        time.sleep(seconds)
+
+    bucket.client.meta.events.register("before-send.s3", wait)
+    try:
+        yield requests
+    finally:
+        bucket.client.meta.events.unregister("before-send.s3", wait)

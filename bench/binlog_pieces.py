@@ -1,0 +1,103 @@
+"""How much does S3's latency add to the recovery of many small pieces, and how soon does a resumed replay start?
+
+The archiver stores each transaction of ten rows as a piece. A recovery then does what a run of `restore` does with the
+archive: it plans and reads all pieces twice, and replays them into a new server, whose rows must equal the source's.
+That is timed with and without a delay for each request, before and after the pieces are bundled.
+
+Usage: ``python bench/binlog_pieces.py [--pieces 21600] [--delay-ms 30]``. Prints one JSON line. It starts its own
+servers.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import tempfile
+import time
+from itertools import islice
+from pathlib import Path
+
+import click
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+
+from backup_server import test_address
+from binlog_help import Archived
+from binlog_parts.slow_s3 import delayed
+from binlog_parts.write_load import SCHEMA, write
+from binlog_replay import from_archive, timed
+from mysql_group import ROOT, Server, mysql_group
+from platform_help import eventually
+from s3_faults import Server as S3Server
+from s3_faults import bucket_of
+
+from steps.archive_binlogs import archiver
+from steps.archive_binlogs.bundler import Bundler
+from steps.binlogs.feed import ArchiveFeed
+from steps.binlogs.prefetch import open_pieces
+from steps.binlogs.spans import gtids_of
+from steps.mysql.gtid import GtidSet
+from steps.s3.parallel import WINDOW
+
+
+def recover(cluster: Archived, target: Server) -> None:
+    plan = cluster.plan()
+    for _ in ("find-backup", "restore"):
+        pieces = open_pieces(plan.archive, plan.numbers, plan.gtids, None)
+        assert sum(1 for _, reader in pieces for _ in reader.transactions()) == len(plan.gtids)
+    from_archive(cluster, target)
+
+
+def measure(cluster: Archived, backed_up: str, delay: float) -> dict[str, float]:
+    """Time the recovery without and with the delay, and the first event of a replay that was 98% done."""
+    plain = timed(recover, cluster, backed_up)
+    plan = cluster.plan()
+    applied = gtids_of(plan.backup) | GtidSet.of(islice(plan.gtids, len(plan.gtids) * 98 // 100))
+    with delayed(cluster.bucket, delay) as requests:
+        slow = timed(recover, cluster, backed_up)
+        count, started = len(requests), time.monotonic()
+        assert next(ArchiveFeed(plan, None, ROOT.user)(applied))
+        resumed = time.monotonic() - started
+    return {
+        "seconds": plain,
+        "seconds_delayed": slow,
+        "seconds_added": round(slow - plain, 2),
+        "requests": count,
+        "resumed_first_event_seconds": round(resumed, 2),
+    }
+
+
+@click.command()
+@click.option("--pieces", default=21_600, type=click.IntRange(1), help="Number of pieces; the default is one day.")
+@click.option("--delay-ms", default=30, type=click.IntRange(0), help="Delay of each S3 request.")
+@click.option("--unbundled/--no-unbundled", default=True, help="Also measure before the pieces are bundled.")
+def main(pieces: int, delay_ms: int, unbundled: bool) -> None:
+    """Measure all sides."""
+    archiver.PIECE_BYTES = 1
+    results = {}
+    with (
+        tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name,
+        mysql_group(Path(name), [test_address(84, 1)]) as servers,
+    ):
+        s3 = S3Server(Path(name, "s3"), test_address(84, 9))
+        try:
+            bucket = bucket_of(s3.environment(), WINDOW)
+            bucket.client.create_bucket(Bucket=bucket.name)
+            cluster = Archived(servers, bucket)
+            cluster.commit(*SCHEMA)
+            cluster.back_up()
+            backed_up = str(cluster.executed())
+            write(cluster.primary, pieces)
+            with cluster.archiving(max_lag=10) as running:
+                eventually(lambda: running.transactions >= pieces, seconds=60 + pieces)
+            if unbundled:
+                results["unbundled"] = measure(cluster, backed_up, delay_ms / 1000)
+            Bundler(cluster.archive).write_missing()
+            results["bundled"] = measure(cluster, backed_up, delay_ms / 1000)
+        finally:
+            s3.stop()
+    print(json.dumps({"bench": "binlog-pieces", "pieces": pieces, "delay_ms": delay_ms, **results}))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,87 @@
+"""Which requests does pruning make in an archive of six months?
+
+The history's numbers span 180 days of 21,600 pieces. The oldest pieces are stored without holes, up to twice as far as
+the cut. Of the others only one a day is stored, because all would take 7.8 million files; a request for any of them
+counts, whether it is stored or not. The first run removes the oldest pieces, and the second has nothing to remove.
+
+Usage: ``python bench/binlog_prune.py [--removed 5000] [--delay-ms 30]``. Prints one JSON line. It starts its own
+server.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import tempfile
+import time
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import click
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+
+from backup_server import test_address, versity_bucket
+from binlog_parts.slow_s3 import delayed
+from s3_pieces import GeneratedArchive
+
+from steps.archive_binlogs.bundler import Bundler
+from steps.binlogs.archive import is_piece_key, piece_number
+from steps.binlogs.bundles import BUNDLE_PIECES, is_bundle_key
+from steps.prune_backups.binlogs import prune_binlogs
+
+DAY, DAYS = 21_600, 180
+
+
+def measure(made: GeneratedArchive, first_kept: int, delay: float, *, dry_run: bool = False) -> dict[str, object]:
+    """Prune once, and count the requests and the listed keys that concern kept pieces."""
+    listed: list[str] = []
+
+    def note(parsed: dict[str, Any], **_: object) -> None:
+        listed.extend(one["Key"] for one in parsed.get("Contents", []))
+
+    def kept(keys: list[str]) -> int:
+        return sum(is_piece_key(key) and piece_number(key) >= first_kept for key in keys)
+
+    events, started = made.bucket.client.meta.events, time.monotonic()
+    events.register("after-call.s3.ListObjectsV2", note)
+    with delayed(made.bucket, delay) as requests:
+        (result,) = prune_binlogs(made.bucket, "tiphys", made.cluster, created=made.created, dry_run=dry_run)
+    events.unregister("after-call.s3.ListObjectsV2", note)
+    return {
+        "seconds": round(time.monotonic() - started, 2),
+        "objects": result.objects,
+        "requests": Counter(method for method, _ in requests),
+        "requests_for_bundles": sum(is_bundle_key(url) for _, url in requests),
+        "requests_for_kept_pieces": kept([url for _, url in requests]),
+        "kept_keys_listed": kept(listed),
+    }
+
+
+@click.command()
+@click.option("--removed", default=5000, type=click.IntRange(1, 30 * DAY), help="Number of pieces to remove.")
+@click.option("--delay-ms", default=30, type=click.IntRange(0), help="Delay of each S3 request.")
+def main(removed: int, delay_ms: int) -> None:
+    """Measure a dry run without bundles, then two runs with them."""
+    delay = delay_ms / 1000
+    with (
+        tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name,
+        versity_bucket(Path(name), test_address(84, 9)) as bucket,
+    ):
+        made = GeneratedArchive(bucket).add(2 * (removed + BUNDLE_PIECES))
+        made.back_up(removed)
+        results = {"unbundled_dry_run": measure(made, removed, delay, dry_run=True)}
+        Bundler(made.archive).write_missing()
+        for number in range((made.last.number // DAY + 1) * DAY, DAYS * DAY + 1, DAY):
+            newest = made.created + number * made.interval
+            made.last = replace(made.last, number=number, known=made.gtids(0, number), newest=newest)
+            made.add()
+        results |= {run: measure(made, removed, delay) for run in ("first_run", "second_run")}
+        assert made.archive.extent().first.number == removed
+    print(json.dumps({"bench": "binlog-prune", "removed": removed, "delay_ms": delay_ms, **results}))
+
+
+if __name__ == "__main__":
+    main()
