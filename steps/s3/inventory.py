@@ -93,7 +93,7 @@ def abort_upload(bucket: Bucket, upload: OpenUpload) -> None:
 
 
 def delete_objects(bucket: Bucket, keys: Iterable[str]) -> None:
-    """Delete objects in batches; one that is gone already is no error. `keys` is read as the batches are sent.
+    """Delete objects in batches, ignoring those that do not exist. `keys` is read as the batches are sent.
 
     Keys whose deletion the server does not confirm are deleted with one request each, which reports any error.
     """

@@ -7,6 +7,7 @@ import threading
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from datetime import timedelta
+from types import SimpleNamespace
 from urllib.parse import unquote
 
 import pytest
@@ -33,6 +34,8 @@ from steps.prune_backups.step import apply, make_plan
 from steps.s3 import inventory
 from steps.s3.inventory import delete_objects
 from steps.s3.parallel import WINDOW
+from tiphys.binlogs.reading import ArchiveReader
+from tiphys.binlogs.window import Window
 
 KEYRING = Keyring(Key(os.urandom(32)))
 ARCHIVED, DENIED = (403, "InvalidObjectState"), (403, "AccessDenied")
@@ -215,6 +218,18 @@ def test_the_bundler_retries_and_leaves_out_damaged_pieces(bucket, proxy, monkey
     assert Bundler(made.archive).write_missing() == 0
     with pytest.raises(DamagedArchive, match=file):
         read(made, made.gtids(97))
+
+
+def test_an_export_uses_bundles_and_reads_past_damage(bucket, tmp_path):
+    made = GeneratedArchive(bucket, first=95).add(9)
+    Bundler(made.archive).write_missing()
+    bucket.delete(made.archive.piece(97).file)
+    bucket.put(manifest := made.archive.manifest_key(101), b"{")
+    bucket.put(file := made.archive.piece(103).file, b"damaged")
+    reader = ArchiveReader(SimpleNamespace(namespace="tiphys"), bucket, made.cluster)
+    exported = reader.export(Window(made.created, reader.end, reader.end), tmp_path)
+    assert [piece.number for piece in exported] == [96, 97, 98, 99, 100, 102, 104]
+    assert len(reader.damage) == 2 and manifest in reader.damage[0] and file in reader.damage[1]
 
 
 def test_pruning_deletes_in_batches_and_neither_reads_nor_lists_kept_pieces(bucket, proxy):
