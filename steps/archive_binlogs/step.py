@@ -12,6 +12,7 @@ import click
 
 from steps.archive_binlogs.account import account_for, create_account
 from steps.archive_binlogs.archiver import Archiver
+from steps.archive_binlogs.bundler import bundling
 from steps.archive_binlogs.history import history_of, open_history
 from steps.archive_binlogs.members import MemberLog, read_logs
 from steps.archive_binlogs.monitor import Monitor
@@ -61,7 +62,7 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
         command = f"kubectl label -n {namespace} innodbcluster {cluster} {BINLOGS_LABEL}=on"
         raise Refused.because([f"{cluster} has not opted in to a binlog archive; run `{command}`"])
     transactions, problem = 0, ""
-    with closing(Bucket.from_environment(connections=16)) as bucket:
+    with closing(Bucket.from_environment(connections=16)) as bucket, bundling(bucket, namespace, cluster):
         while not watch.reason_to_end():
             try:
                 transactions += _archive(kube, bucket, watch, keyring, max_lag_seconds)

@@ -17,6 +17,7 @@ from steps.backup.snapshot import LOCK_TIMEOUT_SECONDS, take_snapshot
 from steps.declare import option, parameter, step, target_options
 from steps.dumps.encryption import Keyring
 from steps.dumps.histograms import read_histograms
+from steps.dumps.leases import read_lease
 from steps.dumps.manifest import Manifest
 from steps.dumps.name_pattern import split_patterns
 from steps.dumps.row_reader import SESSION_SQL
@@ -213,9 +214,12 @@ def back_up(
         pace=RateLimiter(rate_limit * 1e6).acquire,
         histograms=histograms,
     )
-    with take_snapshot(
-        source.address, SERVER_PORT, credentials, allowed.readers, what=source.pod, lock_timeout=lock_timeout
-    ) as moment:
+    with (
+        read_lease(bucket, name),  # pruning takes a backup without a new object for a day as abandoned
+        take_snapshot(
+            source.address, SERVER_PORT, credentials, allowed.readers, what=source.pod, lock_timeout=lock_timeout
+        ) as moment,
+    ):
         log("snapshot-taken", begin=moment.begin.isoformat(), gtid_executed=moment.gtid_executed)
         made = write_backup(bucket, moment, order)
     if made.omitted:

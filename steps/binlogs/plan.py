@@ -8,9 +8,10 @@ from datetime import datetime
 from typing import NamedTuple
 
 from steps.binlogs.archive import Archive, Extent, archives_of
-from steps.binlogs.documents import DamagedArchive, Piece, iso
-from steps.binlogs.piece_file import cipher_of, open_piece
+from steps.binlogs.documents import Piece, iso
+from steps.binlogs.piece_file import open_piece
 from steps.binlogs.spans import belongs_to, gtids_of, span_of
+from steps.binlogs.survey import survey
 from steps.dumps.catalog import FAIL, Backup
 from steps.dumps.encryption import Keyring
 from steps.errors import Refused
@@ -216,18 +217,5 @@ def _possible(extent: Extent, backups: Sequence[Backup]) -> str:
 
 def _survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None) -> tuple[int, Commit | None]:
     """Check that the pieces hold what is wanted; return the largest transaction's size, and the last commit."""
-    missing, largest, last = wanted, 0, None
-    sizes: dict[str, int] = {}
-    for piece in archive.pieces(numbers):
-        if piece.gtids & wanted:
-            cipher_of(piece, keyring)
-            if piece.file not in sizes:
-                sizes = archive.bucket.keys(piece.file.rpartition("/")[0] + "/")
-            if sizes.get(piece.file) == piece.size:
-                missing, largest, last = missing - piece.gtids, max(largest, piece.largest), piece
-    if missing:
-        raise DamagedArchive(
-            f"The files with {missing} are missing or cut off in {archive.prefix}: nothing was changed. Put them "
-            "back from a copy of the bucket, or choose a moment before them or a backup after them."
-        )
+    largest, last = survey(archive, numbers, wanted, keyring)
     return largest, [one for one in _commits(archive, last, keyring) if one.gtid in wanted][-1] if last else None

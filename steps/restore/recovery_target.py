@@ -13,7 +13,7 @@ from steps.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.declare import option
 from steps.dumps.catalog import find_backup, read_catalog
 from steps.dumps.encryption import Keyring
-from steps.errors import BadParameters
+from steps.errors import BadParameters, StepError
 from steps.log import log
 from steps.parameters import Text
 from steps.restore.foreign_dumps import is_foreign
@@ -77,6 +77,10 @@ def find_plan(bucket: Bucket, backup: str, cluster: str, namespace: str, target:
         StepError: there is no such backup, or no way from it to the target.
     """
     catalog = read_catalog(bucket, leftovers=False)
+    if backup in catalog.unreadable:
+        raise StepError(f"Backup {backup} cannot be read: {catalog.unreadable[backup]}")
+    for name, why in catalog.unreadable.items():
+        log("backup-unreadable", backup=name, why=why)
     named = [one for one in catalog.backups if one.name == backup]
     if not (backups := catalog.latest(cluster, namespace) if backup == "latest" else named):
         if not is_foreign(backup):

@@ -304,9 +304,12 @@ def test_a_scheduled_run_waits_for_what_its_cluster_is_at(holder: str) -> None:
     spec = {"workflowTemplateRef": {"name": holder}, "arguments": {"parameters": parameters}}
     held = play({"kind": "Workflow", "metadata": {"name": "held"}, "spec": spec})
     assert held.phase == "Running"
-    for template in ("backup", "prune-backups"):
-        waiting = play(new_workflow(built(template), cluster("shop"), "20261120"))
-        assert waiting.phase == "Pending" and "tiphys/Mutex/cluster-shop" in waiting.status["message"]
+    waiting = play(new_workflow(built("backup"), cluster("shop"), "20261120"))
+    assert waiting.phase == "Pending" and "tiphys/Mutex/cluster-shop" in waiting.status["message"]
+    first, second = (
+        play(new_workflow(built("prune-backups"), cluster("shop"), day)) for day in ("20261120", "20261121")
+    )
+    assert (first.phase, second.phase) == ("Running", "Pending")
     # A verification touches only its own scratch cluster; another cluster's runs go on.
     assert play(new_workflow(built("verify-backup"), cluster("shop"), "20261120")).phase == "Running"
     assert play(new_workflow(built("backup"), cluster("bank"), "20261120")).phase == "Running"
@@ -320,6 +323,7 @@ def test_every_template_that_changes_a_cluster_holds_its_lock() -> None:
     own = {
         "archive-binlogs": "binlogs-{{workflow.parameters.cluster}}",
         "game-day": "game-day-{{workflow.parameters.cluster}}",
+        "prune-backups": "prune-backups-{{workflow.parameters.cluster}}",
         "start-game-days": "start-game-days",
     }
     for _, _, made in all_built():

@@ -12,7 +12,8 @@ metadata:
       failed, and any that is being read. For empty rules, the cluster's annotation `tiphys.dev/prune-backups` counts (such as
       `keep-daily=14 keep-monthly=12`), else the defaults.
 
-      Archived binlogs from before the oldest kept backup are removed too.
+      Archived binlogs from before the oldest kept backup are removed too. A run waits only for other pruning of the same
+      cluster, and backups, restores and drills do not wait for it.
     workflows.argoproj.io/description: Removes the backups that no rule keeps.
     workflows.argoproj.io/title: Prune backups
   labels:
@@ -72,7 +73,7 @@ spec:
   serviceAccountName: tiphys-backups
   synchronization:
     mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
+      - name: prune-backups-{{workflow.parameters.cluster}}
     semaphores:
       - configMapKeyRef:
           name: tiphys-settings
