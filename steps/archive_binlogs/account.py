@@ -1,4 +1,4 @@
-"""The MySQL account that the archiver works with: it may read the binary log and the list of members."""
+"""The MySQL account that the archiver works with: it may read the binary log and the state of the members."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ def create_account(primary: Any, account: Credentials) -> None:
     user, password = account.user, account.password
     query(primary, "CREATE USER IF NOT EXISTS %s IDENTIFIED BY RANDOM PASSWORD", [user])
     query(primary, "GRANT REPLICATION SLAVE ON *.* TO %s", [user])
-    query(primary, "GRANT SELECT ON performance_schema.replication_group_members TO %s", [user])
+    for table in ("replication_group_members", "replication_group_member_stats"):
+        query(primary, f"GRANT SELECT ON performance_schema.{table} TO %s", [user])
     query(
         primary,
         "ALTER USER %s IDENTIFIED BY %s PASSWORD EXPIRE NEVER PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY",

@@ -10,12 +10,15 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from datetime import UTC, datetime, timedelta
 
+from steps.archive_binlogs.guard import ForkGuard, MemberUnchecked
+from steps.archive_binlogs.lineage import HistoryForked
 from steps.archive_binlogs.members import MemberLog, choose_member
 from steps.archive_binlogs.monitor import Monitor
 from steps.archive_binlogs.stream import BinlogStream, SourceLost, SourceSilent, follow
+from steps.archive_binlogs.witness import MemberDiffers, Witness
 from steps.binlogs.archive import Archive, piece_number
 from steps.binlogs.documents import DamagedArchive, Gap, Piece, Status
 from steps.binlogs.events import CHUNK_BYTES, HEADER, ROTATE, CorruptBinlog, Event, Transaction
@@ -59,6 +62,7 @@ class Archiver:
         self._keyring, self._max_lag = keyring, max_lag
         self._writer: PieceWriter | None = None
         self._failed: dict[str, float] = {}
+        self._guard = ForkGuard(archive, credentials)
         self._source = self._problem = ""
         self._missed_since: float | None = None
         self._told: deque[str] = deque(maxlen=20)
@@ -72,6 +76,7 @@ class Archiver:
 
         Raises:
             DamagedArchive: the history's last piece cannot be read.
+            HistoryForked: the group no longer continues this history.
         """
         self._monitor.refresh()
         ended, failures = threading.Event(), 0
@@ -81,8 +86,8 @@ class Archiver:
                 while not (should_stop() or monitoring.done()):
                     try:
                         self._load()
-                        self._follow(self._choose(), lambda: should_stop() or monitoring.done())
-                    except DamagedArchive:
+                        self._follow(*self._choose(), lambda: should_stop() or monitoring.done())
+                    except (DamagedArchive, HistoryForked):
                         raise
                     except StepError as error:
                         failures = failures + 1 if self._problem else 1
@@ -127,12 +132,20 @@ class Archiver:
         now, online = time.monotonic(), self._monitor.online
         self._failed = {pod: since for pod, since in self._failed.items() if now - since < AVOID_SECONDS}
         self._failed |= dict.fromkeys(self._monitor.lagging, now)
-        return choose_member(online, self._last.known, self._failed) if online else None
+        return choose_member(self._guard.eligible(online), self._last.known, self._failed) if online else None
 
-    def _choose(self) -> MemberLog:
-        """Return the member to follow; what even that one has purged is recorded as a gap."""
+    def _choose(self) -> tuple[MemberLog, MemberLog | None]:
+        """Return the member to follow and the primary to compare it with. What it has purged is recorded as a gap."""
         if (member := self._best_member()) is None:
             raise Temporary(self._monitor.problem)
+        try:
+            member, primary = self._guard.admit(member, self._monitor.online, self._last)
+        except MemberDiffers as error:
+            self._guard.avoid(member, self._monitor.online, error)
+            raise
+        except MemberUnchecked:
+            self._failed[member.pod] = time.monotonic()
+            raise
         if lost := member.purged - self._last.known:
             self._missed_since = self._missed_since or time.monotonic()
             if not self._monitor.whole and time.monotonic() - self._missed_since < GAP_SECONDS:
@@ -148,21 +161,24 @@ class Archiver:
             self._last = piece
             log("binlog-gap-found", gap=str(gap), next="later moments need a new backup, which the schedule starts")
         self._missed_since = None
-        return member
+        return member, primary
 
-    def _follow(self, member: MemberLog, should_stop: Callable[[], object]) -> None:
-        """Archive what a member sends, until another one is the better source."""
+    def _follow(self, member: MemberLog, primary: MemberLog | None, should_stop: Callable[[], object]) -> None:
+        """Archive what a member sends, until another one is the better source or the group has changed."""
         self._source, seen = member.pod, self._monitor.online
         flush_at = time.monotonic() + self._max_lag * CATCH_UP_SHARE
         begun_at, stream = self._last.number, None
         if member.encrypted and self._keyring is None and not self._problem:
             advice = f"put a key into the Secret {SECRET}, and restart archive-binlogs"
             log("warning-given", message=f"{member.pod} encrypts its binary log, but the archive has no key: {advice}.")
+        witness = Witness(member, primary, self._credentials, self._last.known)
         try:
-            with follow(member.address, self._credentials, self._last.known) as stream:
+            with closing(witness), follow(member.address, self._credentials, self._last.known) as stream:
                 log("member-followed", pod=member.pod, primary=member.primary, after=str(self._last.known))
                 stream.set_patience(self._timeouts)
                 for item in stream.reader:
+                    if isinstance(item, Transaction):
+                        witness.check(item, self._last.known)
                     self._take(item, stream, member)
                     if (stopping := should_stop()) or time.monotonic() >= flush_at:
                         self._flush()
@@ -177,8 +193,11 @@ class Archiver:
                         return
                     if seen is not self._monitor.online:
                         seen = self._monitor.online
-                        if self._should_leave(member.pod):
+                        if self._guard.is_outdated(seen) or self._should_leave(member.pod):
                             return
+        except MemberDiffers as error:
+            self._guard.avoid(member, self._monitor.online, error)
+            raise
         except StepError as error:
             if stream is None or isinstance(error, (SourceLost, CorruptBinlog)):  # all others are about S3
                 self._failed[member.pod] = time.monotonic()
@@ -245,7 +264,8 @@ class Archiver:
             log("uploads-not-aborted", key=prefix, reason=str(error))
 
     def _save_status(self) -> None:
-        self._complete_until = max(self._complete_until, self._last.newest, *self._monitor.covered(self._last.known))
+        covered = self._monitor.covered(self._last.known, self._guard.view)
+        self._complete_until = max(self._complete_until, self._last.newest, *covered)
         self._archive.save_status(
             Status(
                 written=datetime.now(UTC),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -16,7 +17,11 @@ from steps.mysql.topology import query_view
 TIMEOUT_SECONDS = 2.0
 _LOG_SQL = (
     "SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)), @@global.gtid_executed, @@global.gtid_purged,"
-    " @@global.group_replication_group_name, @@global.binlog_encryption"
+    " @@global.group_replication_group_name, @@global.binlog_encryption, @@global.server_id"
+)
+_PROGRESS_SQL = (
+    "SELECT view_id, count_transactions_in_queue + count_transactions_remote_in_applier_queue, @@global.gtid_owned"
+    " FROM performance_schema.replication_group_member_stats WHERE member_id = @@server_uuid"
 )
 
 
@@ -34,6 +39,10 @@ class MemberLog:
         executed: the transactions that it has.
         purged: those of them that are in none of its files.
         encrypted: whether those files are; the server sends their events decrypted.
+        server_id: marks the events that originate on it.
+        view: the group's view id, which changes whenever a member joins or leaves.
+        queued: number of transactions that it has received and not applied.
+        owned: the transactions that it is committing.
     """
 
     pod: str
@@ -45,6 +54,10 @@ class MemberLog:
     executed: GtidSet
     purged: GtidSet
     encrypted: bool = False
+    server_id: int = 0
+    view: str = ""
+    queued: int = 0
+    owned: GtidSet = GtidSet()
 
 
 def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[MemberLog]:
@@ -65,7 +78,9 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
                 read_timeout=TIMEOUT_SECONDS,
             ) as connection:
                 view = query_view(connection)
-                microseconds, executed, purged, group, encrypted = query(connection, _LOG_SQL)[0]
+                # Before gtid_executed, so that a transaction that commits meanwhile is in one of the two results.
+                view_id, queued, owned = next(iter(query(connection, _PROGRESS_SQL)), ("", 0, ""))
+                microseconds, executed, purged, group, encrypted, server_id = query(connection, _LOG_SQL)[0]
         except Temporary:
             return None
         except StepError as error:  # a new server knows neither the account nor the group yet
@@ -82,6 +97,10 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
             executed=GtidSet.parse(executed),
             purged=GtidSet.parse(purged),
             encrypted=bool(encrypted),
+            server_id=int(server_id),
+            view=str(view_id),
+            queued=int(queued or 0),
+            owned=GtidSet.parse(re.sub(r"#\d+", "", owned or "")),  # each GTID is followed by #THREAD
         )
 
     refusals: list[StepError] = []
@@ -90,6 +109,11 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
     if refusals and not logs:
         raise refusals[0]
     return logs
+
+
+def group_view(logs: Sequence[MemberLog]) -> str:
+    """Return a text that changes with the group's membership and its primary; empty if no primary is among the logs."""
+    return " ".join(sorted(f"{log.pod}@{log.view}" for log in logs if log.primary))
 
 
 def choose_member(logs: Sequence[MemberLog], known: GtidSet, failed: Mapping[str, float]) -> MemberLog:

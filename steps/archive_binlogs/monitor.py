@@ -9,7 +9,7 @@ from datetime import datetime
 from functools import reduce
 from typing import NamedTuple
 
-from steps.archive_binlogs.members import MemberLog, read_logs
+from steps.archive_binlogs.members import MemberLog, group_view, read_logs
 from steps.errors import StepError
 from steps.mysql.connection import Credentials
 from steps.mysql.gtid import GtidSet
@@ -40,7 +40,7 @@ class Monitor:
 
     def __init__(self, addresses: Callable[[], Mapping[str, str]], credentials: Credentials, group: str) -> None:
         self._addresses, self._credentials, self._group = addresses, credentials, group
-        self._checkpoints: deque[Checkpoint] = deque(maxlen=100)
+        self._checkpoints: deque[tuple[str, Checkpoint]] = deque(maxlen=100)
         self._committed = GtidSet()
         self.online: list[MemberLog] = []
         self.whole = self.needs_setup = False
@@ -61,13 +61,18 @@ class Monitor:
         self.lagging = {log.pod for log in online if not log.executed.contains(self._committed)}
         if primaries := [log for log in online if log.primary]:
             self._committed = reduce(GtidSet.union, (log.executed for log in primaries))
-            self._checkpoints.append(Checkpoint(min(log.time for log in primaries), self._committed))
+            checkpoint = Checkpoint(min(log.time for log in primaries), self._committed)
+            self._checkpoints.append((group_view(primaries), checkpoint))
 
     def run(self, seconds: float, ended: threading.Event) -> None:
         """Look again every so many seconds, until `ended` is set."""
         while not ended.wait(seconds):
             self.refresh()
 
-    def covered(self, known: GtidSet) -> list[datetime]:
-        """Return the recent times at which the group had committed nothing but what is `known`."""
-        return [time for time, executed in self._checkpoints.copy() if known.contains(executed)]
+    def covered(self, known: GtidSet, view: str | None = None) -> list[datetime]:
+        """Return the recent times at which the group had committed nothing but what is `known`.
+
+        If `view` is given, only times in that `group_view` count. In another, the GTIDs may mean other transactions.
+        """
+        checkpoints = [checkpoint for seen, checkpoint in self._checkpoints.copy() if view in (None, seen)]
+        return [time for time, executed in checkpoints if known.contains(executed)]

@@ -12,7 +12,8 @@ import click
 
 from steps.archive_binlogs.account import account_for, create_account
 from steps.archive_binlogs.archiver import Archiver
-from steps.archive_binlogs.history import history_of, open_history
+from steps.archive_binlogs.history import end_history, history_of, open_history
+from steps.archive_binlogs.lineage import HistoryForked
 from steps.archive_binlogs.members import MemberLog, read_logs
 from steps.archive_binlogs.monitor import Monitor
 from steps.declare import option, parameter, step, target_options
@@ -50,8 +51,9 @@ class ArchiveBinlogsOutputs:
 def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> ArchiveBinlogsOutputs:
     """Copy every transaction of a cluster to S3, for point-in-time recovery.
 
-    Follows a secondary as a replica does, and another member when that one fails or lags. Ends when the cluster is
-    deleted or loses its label tiphys.dev/binlogs: "on".
+    Follows a secondary as a replica does, and another member when that one fails or lags. Starts a new history if
+    the cluster loses archived transactions or reuses their GTIDs. Ends when the cluster is deleted or loses its label
+    tiphys.dev/binlogs: "on".
     """
     keyring = Keyring.read(os.environ)
     kube = client.connect(namespace)
@@ -122,10 +124,14 @@ def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring 
             create_account(connection, account)
         restores = [one.backup for one in read_restores(connection) if one.gtids != "not-new"]
     restored = restores[0].rstrip("/").rpartition("/")[2] if restores else ""
-    archive = open_history(bucket, history_of(watch.resource, member.group, administrator.user), logs, restored)
+    history = history_of(watch.resource, member.group, administrator.user)
+    archive = open_history(bucket, history, logs, restored, administrator)
     monitor = Monitor(watch.addresses, account, member.group)
     archiver = Archiver(archive, monitor, account, keyring, max_lag)
-    archiver.run(lambda: watch.reason_to_end() or monitor.needs_setup)
+    try:
+        archiver.run(lambda: watch.reason_to_end() or monitor.needs_setup)
+    except HistoryForked as error:
+        end_history(archive, str(error), read_logs(watch.addresses(), administrator), administrator)
     return archiver.transactions
 
 

@@ -24,6 +24,7 @@ IN_TRANSACTION_SECONDS = 60.0
 """The server reads an event whole before it sends it, and one may have 1 GB."""
 BATCH_SECONDS = 0.02
 """Pause when nothing is there to read: to be woken for each commit costs more than the reading."""
+_DUMP_NON_BLOCK = 0x01
 
 
 class SourceLost(Temporary):
@@ -105,11 +106,14 @@ class _Receiver(io.RawIOBase):
 
 
 @contextmanager
-def follow(address: str, credentials: Credentials, known: GtidSet) -> Iterator[BinlogStream]:
-    """Yield all transactions of a member but the `known` ones, without end."""
+def follow(address: str, credentials: Credentials, known: GtidSet, wait: bool = True) -> Iterator[BinlogStream]:
+    """Yield all transactions of a member but the `known` ones. Without `wait`, the log's end raises `SourceLost`."""
+    request = dump_request(known)
+    if not wait:
+        request = bytes([request[0] | _DUMP_NON_BLOCK]) + request[1:]
     with session(address, SERVER_PORT, credentials, timeout=SILENCE_SECONDS) as connection:
         # "master" and "slave" are what servers before 8.0.26 read. NONE is only about the very first event.
         settings = {"binlog_checksum": "'NONE'", "heartbeat_period": HEARTBEAT_NANOSECONDS}
         variables = [f"@{role}_{name}={value}" for name, value in settings.items() for role in ("source", "master")]
         query(connection, f"SET {', '.join(variables)}, @replica_uuid='{uuid.uuid4()}', @slave_uuid=@replica_uuid")
-        yield BinlogStream(connection.send_command(COM_BINLOG_DUMP_GTID, dump_request(known)))
+        yield BinlogStream(connection.send_command(COM_BINLOG_DUMP_GTID, request))

@@ -15,6 +15,7 @@ FORMAT = 1
 FOLDER = "binlogs"
 Document = dict[str, Any]
 T = TypeVar("T")
+_HISTORY_TEXTS = ("namespace", "cluster", "id", "group", "administrator", "parent")
 
 
 class DamagedArchive(StepError):
@@ -47,17 +48,51 @@ def decode(key: str, content: bytes, parse: Callable[[Document], T]) -> T:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Fork:
+    """The point at which a cluster stopped continuing its archive, because it lost transactions or reused their GTIDs.
+
+    Attributes:
+        after: the last time at which the archive is known to have followed the cluster.
+        found: when the archiver noticed.
+        reason: the evidence.
+    """
+
+    after: datetime
+    found: datetime
+    reason: str
+
+    def __str__(self) -> str:
+        return f"between {iso(self.after)} and {iso(self.found)}: {self.reason}"
+
+    def document(self) -> Document:
+        """Return what is stored."""
+        return {"after": iso(self.after), "found": iso(self.found), "reason": self.reason}
+
+    @classmethod
+    def parse(cls, document: Document) -> Fork:
+        """Read what is stored."""
+        time = datetime.fromisoformat
+        return cls(after=time(document["after"]), found=time(document["found"]), reason=str(document["reason"]))
+
+
+@dataclass(frozen=True, kw_only=True)
 class History:
-    """The life of one cluster. A cluster that is made again under its name has another one.
+    """A sequence of transactions in which each GTID has one meaning.
+
+    A cluster starts a new history when it is created, also under an earlier cluster's name, and after each fork.
 
     Attributes:
         namespace: of the cluster.
         cluster: its name.
         id: tells it from the other histories of that name.
         group: the replication group's UUID, which its transactions carry.
-        created: when the cluster was.
+        created: when it began: at the creation of the cluster, or after a fork.
         administrator: the name of its root account.
         parent: the `name` of the history that its data came from; empty if there is none.
+        cluster_created: when the cluster was created, if that is not `created`.
+        begun_by: the fork that it follows.
+        ended_by: the fork that ended it.
+        foreign_backups: backups that it must not continue, because they have other transactions under its GTIDs.
     """
 
     namespace: str
@@ -67,21 +102,43 @@ class History:
     created: datetime
     administrator: str = "root"
     parent: str = ""
+    cluster_created: datetime | None = None
+    begun_by: Fork | None = None
+    ended_by: Fork | None = None
+    foreign_backups: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:
         """Its folder below `FOLDER`."""
         return f"{self.namespace}/{self.cluster}/{self.id}"
 
+    def is_of_cluster(self, created: datetime | None) -> bool:
+        """Tell whether it belongs to the cluster that was created at this time, and not to another of that name."""
+        return (self.cluster_created or self.created) == created
+
     def document(self) -> Document:
         """Return what is stored."""
-        return {**vars(self), "created": iso(self.created)}
+        return {
+            **{key: getattr(self, key) for key in _HISTORY_TEXTS},
+            "created": iso(self.created),
+            "clusterCreated": self.cluster_created and iso(self.cluster_created),
+            "begunBy": self.begun_by and self.begun_by.document(),
+            "endedBy": self.ended_by and self.ended_by.document(),
+            "foreignBackups": list(self.foreign_backups),
+        }
 
     @classmethod
     def parse(cls, document: Document) -> History:
         """Read what is stored."""
-        texts = {key: str(document[key]) for key in ("namespace", "cluster", "id", "group", "administrator", "parent")}
-        return cls(**texts, created=datetime.fromisoformat(document["created"]))
+        cluster_created, begun_by, ended_by = map(document.get, ("clusterCreated", "begunBy", "endedBy"))
+        return cls(
+            **{key: str(document[key]) for key in _HISTORY_TEXTS},
+            created=datetime.fromisoformat(document["created"]),
+            cluster_created=datetime.fromisoformat(cluster_created) if cluster_created else None,
+            begun_by=Fork.parse(begun_by) if begun_by else None,
+            ended_by=Fork.parse(ended_by) if ended_by else None,
+            foreign_backups=tuple(map(str, document.get("foreignBackups", ()))),
+        )
 
 
 @dataclass(frozen=True)
@@ -115,7 +172,7 @@ class Piece:
         gaps: all up to its end.
         gtids: the transactions in its file.
         first_commit: of those.
-        last_commit: of those.
+        last_commit: of those. In a history's first piece: of the group's highest GTID in `known`, if it was readable.
         largest: bytes of the largest of them, uncompressed.
         source: the pod that sent them, and its binary log file.
         file: key of the file: a binary log, compressed with zstd, then encrypted if there is a key.

@@ -4,18 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from steps.binlogs.archive import Archive, Extent, archives_of
 from steps.binlogs.documents import DamagedArchive, Piece, iso
+from steps.binlogs.history_choice import check_is_current, choose_history
 from steps.binlogs.piece_file import cipher_of, open_piece
-from steps.binlogs.spans import belongs_to, gtids_of, span_of
+from steps.binlogs.spans import belongs_to, gtids_of, is_confirmed, span_of
 from steps.dumps.catalog import FAIL, Backup
 from steps.dumps.encryption import Keyring
-from steps.errors import Refused
+from steps.errors import Refused, StepError, Temporary
+from steps.log import log
 from steps.mysql.gtid import Gtid, GtidSet
 from steps.s3.bucket import Bucket
+
+MAX_EXTRA_REPLAY = timedelta(days=7)
+"""How much older than the newest backup a more complete one may be, and still be preferred. Without a limit, a cluster
+whose scheduled backups always exclude something would replay months of binlogs on top of its last complete backup."""
 
 
 class NotArchivedYet(Refused):
@@ -55,6 +61,11 @@ class RecoveryTarget:
         """All transactions that it names."""
         return self.skip | GtidSet.of(filter(None, [self.gtid]))
 
+    @property
+    def is_latest(self) -> bool:
+        """Whether it ends at the archive's end."""
+        return not (self.until or self.gtid)
+
     def is_reached_by(self, piece: Piece) -> bool:
         """Tell whether it ends in this piece or before."""
         return piece.newest > self.until if self.until else self.gtid is not None and self.gtid in piece.known
@@ -86,76 +97,100 @@ class RecoveryPlan:
 
 
 def plan_recovery(
-    bucket: Bucket, backups: Sequence[Backup], target: RecoveryTarget, keyring: Keyring | None
+    bucket: Bucket,
+    backups: Sequence[Backup],
+    target: RecoveryTarget,
+    keyring: Keyring | None,
+    archives: Sequence[Archive] | None = None,
+    cluster_created: datetime | None = None,
 ) -> RecoveryPlan:
-    """Plan the way to a target from the newest backup before it. Changes nothing.
+    """Plan the way to a target from the best backup before it. Changes nothing.
 
     Args:
         bucket: holds backups and archive.
         backups: to choose from: at least one, all of one cluster's name, the newest first.
         target: where to end.
         keyring: the keys that are given.
+        archives: the histories to choose from, the newest first; by default all of that name.
+        cluster_created: when the cluster that has this name now was created, if that is known.
 
     Raises:
-        Refused: there is no such way: no archive, no backup before the target, or a gap.
+        Refused: there is no such way: no archive, no backup before the target, a gap, or a newer history.
         StepError: a piece on the way is missing, or its key is.
     """
-    extent = _choose_history(bucket, backups, target)
+    if archives is None:
+        archives = archives_of(bucket, backups[0].namespace, backups[0].cluster)
+    extent = choose_history(archives, backups, target.until, target.named)
+    if target.is_latest:
+        check_is_current(extent, archives, backups, cluster_created)
+    backups = [one for one in backups if one.name not in extent.archive.history.foreign_backups]
     _check_reach(extent, backups[0], target)
-    archive, end = extent.archive, min(extent.find(target.is_reached_by), extent.last.number)
-    reached, following = _cut(extent, archive.piece(end), target, keyring)
+    end = min(extent.find(target.is_reached_by), extent.last.number)
+    reached, following = _cut(extent, extent.archive.piece(end), target, keyring)
     if beyond := target.skip - reached:
         raise Refused.because([f"skip-gtid names {beyond}, which comes after the end of this recovery; leave it out"])
-    backup = _choose_backup(extent, backups, target, reached)
-    held = gtids_of(backup)
-    wanted = reached - held - target.skip
-    for gap in extent.last.gaps:
-        if gap.gtids & wanted:
-            raise Refused.because(
-                [
-                    f"the binlog archive has a gap after backup {backup.name}: {gap} were purged before they were "
-                    f"archived. {_possible(extent, backups)}"
-                ]
-            )
-    numbers = range(extent.find(lambda piece: not held.contains(piece.known)), end + 1)
-    largest, last = _survey(archive, numbers, wanted, keyring)
-    return RecoveryPlan(
-        archive=archive,
-        backup=backup,
-        numbers=numbers,
-        gtids=wanted,
-        skipped=target.skip,
-        largest=largest,
-        last=last,
-        following=following,
-    )
+
+    def plan_from(backup: Backup) -> RecoveryPlan:
+        held = gtids_of(backup)
+        wanted = reached - held - target.skip
+        _check_gaps(extent, backup, wanted, backups)
+        numbers = range(extent.find(lambda piece: not held.contains(piece.known)), end + 1)
+        largest, last = _survey(extent.archive, numbers, wanted, keyring)
+        return RecoveryPlan(
+            archive=extent.archive,
+            backup=backup,
+            numbers=numbers,
+            gtids=wanted,
+            skipped=target.skip,
+            largest=largest,
+            last=last,
+            following=following,
+        )
+
+    *more_complete, newest = _choose_backups(extent, backups, target, reached)
+    for backup in more_complete:
+        try:
+            return plan_from(backup)
+        except Temporary:
+            raise
+        except StepError as error:
+            log("warning-given", message=f"{backup.name} is more complete than {newest.name}, but unusable. {error}")
+    return plan_from(newest)
 
 
-def _choose_history(bucket: Bucket, backups: Sequence[Backup], target: RecoveryTarget) -> Extent:
-    """Return the history that the target lies in; of several, the newest that has one of the backups."""
-    namespace, cluster = backups[0].namespace, backups[0].cluster
-    archives = archives_of(bucket, namespace, cluster)
-    if target.until:
-        archives = [one for one in archives if one.history.created <= target.until][:1] or archives[-1:]
-    extents = [one.extent() for one in archives if any(belongs_to(backup, one.history) for backup in backups)]
-    if not extents:
+def holds_more(backup: Backup, other: Backup) -> bool:
+    """Tell whether a backup leaves out less than another, judging by their patterns."""
+    if backup.include or other.include:
+        return not backup.selection
+    return set(backup.exclude) < set(other.exclude)
+
+
+def _check_gaps(extent: Extent, backup: Backup, wanted: GtidSet, backups: Sequence[Backup]) -> None:
+    """Refuse to replay across a gap, or on a backup that was taken while the archive did not follow the cluster."""
+    span = span_of(backup, extent)
+    unconfirmed = span.gap if span and wanted and not is_confirmed(backup, extent, span.gap) else None
+    if gap := next((gap for gap in extent.last.gaps if gap.gtids & wanted), unconfirmed):
         raise Refused.because(
             [
-                f"no binlog archive continues a backup of {namespace}/{cluster}. That takes the label "
-                'tiphys.dev/binlogs: "on" and a backup without include. Restore a backup without until'
+                f"the binlog archive has a gap after backup {backup.name}: {gap} were purged before they were "
+                f"archived. {_possible(extent, backups)}"
             ]
         )
-    return next((one for one in extents if (one.last.known - one.first.before).contains(target.named)), extents[0])
 
 
 def _check_reach(extent: Extent, newest: Backup, target: RecoveryTarget) -> None:
     """Refuse a target of which the archive cannot know what came before it."""
     ends = f"the binlog archive of {extent.archive.history.cluster} ends at {iso(extent.complete_until)}"
+    fork = extent.archive.history.ended_by
+    if fork and target.until and target.until > extent.complete_until:
+        raise Refused.because([f"{ends}, because its history forked {fork}. Choose a time up to that end"])
     if unknown := target.named - extent.last.known:
         raise NotArchivedYet.because([f"{ends} and does not hold {unknown}; `tiphys binlogs list` shows what it has"])
     if target.until and target.until > extent.complete_until:
         raise NotArchivedYet.because([f"{ends}, before {iso(target.until)}; until=latest goes as far as it can"])
-    if not (target.until or target.named or extent.last.known.contains(gtids_of(newest))):
+    held = gtids_of(newest)
+    reached = extent.last.known.contains(held) and (is_confirmed(newest, extent) or held == extent.last.known)
+    if target.is_latest and not reached and not (target.skip and belongs_to(newest, extent.archive.history)):
         raise NotArchivedYet.because([f"{ends}, and backup {newest.name} is newer; restore that without until"])
     for gap in extent.last.gaps:
         if target.gtid and target.gtid in gap.gtids:
@@ -191,8 +226,13 @@ def _cut(
     return piece.known, next(_commits(extent.archive, extent.archive.piece(piece.number + 1), keyring), None)
 
 
-def _choose_backup(extent: Extent, backups: Sequence[Backup], target: RecoveryTarget, reached: GtidSet) -> Backup:
-    """Return the newest backup that holds nothing unwanted; one that a verification found damaged only as the last."""
+def _choose_backups(
+    extent: Extent, backups: Sequence[Backup], target: RecoveryTarget, reached: GtidSet
+) -> list[Backup]:
+    """Return the backups to try in order: recent ones that are more complete, then the newest without unwanted changes.
+
+    A backup that a verification found damaged is only used if there is no other.
+    """
     allowed = reached - target.skip
     usable = [
         backup
@@ -204,7 +244,11 @@ def _choose_backup(extent: Extent, backups: Sequence[Backup], target: RecoveryTa
     if not usable:
         what = "what skip-gtid names" if target.skip else "that moment"
         raise Refused.because([f"the archive continues no backup from before {what}. {_possible(extent, backups)}"])
-    return min(usable, key=lambda one: bool(one.verification and one.verdict == FAIL and not one.verification.sound))
+    sound = [one for one in usable if one.verdict != FAIL]
+    newest = (sound or usable)[0]
+    fuller = [one for one in sound if holds_more(one, newest) and newest.begin - one.begin <= MAX_EXTRA_REPLAY]
+    newest_by_selection = {one.selection: one for one in reversed(fuller)}
+    return [*sorted(newest_by_selection.values(), key=lambda one: len(one.exclude)), newest]
 
 
 def _possible(extent: Extent, backups: Sequence[Backup]) -> str:

@@ -1,4 +1,4 @@
-"""Which backups a history continues, and from when to when each can be recovered. Only GTID sets decide."""
+"""Which backups a history continues, and from when to when each can be recovered."""
 
 from __future__ import annotations
 
@@ -30,13 +30,23 @@ def gtids_of(backup: Backup) -> GtidSet:
 
 
 def belongs_to(backup: Backup, history: History) -> bool:
-    """Tell whether a backup is of a history's cluster, and more than a copy of chosen tables."""
+    """Tell whether a backup was taken within a history, and is more than a copy of chosen tables."""
     return (
         (backup.namespace, backup.cluster) == (history.namespace, history.cluster)
         and not backup.include
         and backup.begin >= history.created
         and history.group in backup.gtid_executed
+        and (history.ended_by is None or backup.begin <= history.ended_by.after)
+        and backup.name not in history.foreign_backups
     )
+
+
+def is_confirmed(backup: Backup, extent: Extent, gap: Gap | None = None) -> bool:
+    """Tell whether the archive still followed the cluster when a backup was taken, up to its end or up to `gap`.
+
+    Otherwise the backup may have been taken after a fork, and no transaction may be replayed on top of it.
+    """
+    return backup.begin <= (gap.after if gap else extent.complete_until)
 
 
 def span_of(backup: Backup, extent: Extent) -> Span | None:
@@ -44,6 +54,8 @@ def span_of(backup: Backup, extent: Extent) -> Span | None:
     held = gtids_of(backup)
     within = held.contains(extent.first.before) and extent.last.known.contains(held)
     if not (within and belongs_to(backup, extent.archive.history)):
+        return None
+    if not (is_confirmed(backup, extent) or held.contains(extent.last.known)):
         return None
     gap = next((gap for gap in extent.last.gaps if not held.contains(gap.gtids)), None)
     begin = backup.begin + timedelta(seconds=1)  # a backup notes its moment in whole seconds

@@ -13,7 +13,8 @@ from platform_help import eventually
 
 from steps.archive_binlogs.account import account_for, create_account
 from steps.archive_binlogs.archiver import Archiver
-from steps.archive_binlogs.history import history_of, open_history
+from steps.archive_binlogs.history import end_history, history_of, open_history
+from steps.archive_binlogs.lineage import HistoryForked
 from steps.archive_binlogs.members import read_logs
 from steps.archive_binlogs.monitor import Monitor
 from steps.backup.step import back_up
@@ -46,7 +47,8 @@ class Archived:
             sql(server, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{self.executed()}')")
         created = datetime.now(UTC).isoformat(timespec="seconds")
         metadata = {"namespace": "tiphys", "name": self.name, "uid": "uid", "creationTimestamp": created}
-        history = history_of({"metadata": metadata}, GROUP, ROOT.user)
+        self.resource = {"metadata": metadata}
+        history = history_of(self.resource, GROUP, ROOT.user)
         self.archive = open_history(bucket, history, read_logs(self.addresses, self.account))
 
     @property
@@ -85,6 +87,34 @@ class Archived:
                 ended.set()
                 running.result()
 
+    @contextmanager
+    def archiving_across_forks(self, max_lag=1.0):
+        """Like `archiving`, but begin a new history after a fork, as the step does. `archive` is the current one."""
+        ended = threading.Event()
+
+        def logs():
+            return [one for one in read_logs(self.addresses, self.account) if one.online]
+
+        def run():
+            while not ended.is_set():
+                history = history_of(self.resource, GROUP, ROOT.user)
+                self.archive = open_history(self.bucket, history, eventually(logs), credentials=self.account)
+                monitor = Monitor(lambda: self.addresses, self.account, GROUP)
+                try:
+                    Archiver(self.archive, monitor, self.account, self.keyring, max_lag).run(ended.is_set)
+                except HistoryForked as error:
+                    end_history(self.archive, str(error), logs(), self.account)
+
+        with ThreadPoolExecutor(1) as pool:
+            running = pool.submit(run)
+            try:
+                yield
+                now = datetime.now(UTC)
+                eventually(lambda: running.done() or self.archive.extent().complete_until >= now)
+            finally:
+                ended.set()
+                running.result()
+
     def catch_up(self):
         with self.archiving(max_lag=0.5):
             pass
@@ -113,3 +143,9 @@ def purge(server):
     sql(server, "FLUSH BINARY LOGS")
     newest = sql(server, "SHOW BINARY LOGS")[-1][0]
     eventually(lambda: len(sql(server, f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")) == 1)
+
+
+def reset_gtids(server):
+    """Make the only member of a group begin its GTIDs at 1 again."""
+    sql(server, "STOP GROUP_REPLICATION", "RESET BINARY LOGS AND GTIDS")
+    server.join(bootstrap=True)

@@ -1,0 +1,166 @@
+"""Checks that a group still has the transactions of an archive or a backup, and not others under the same GTIDs.
+
+A group reuses GTIDs after `RESET BINARY LOGS AND GTIDS`, after its volumes were rolled back, and after a quorum was
+forced on a member that was behind. Only the primary decides whether that has happened: a secondary may lag or differ.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from steps.archive_binlogs.commits import latest_commit, read_commits
+from steps.archive_binlogs.members import MemberLog, read_logs
+from steps.binlogs.archive import Archive, Extent
+from steps.binlogs.documents import Piece, iso
+from steps.binlogs.spans import gtids_of
+from steps.dumps.catalog import Backup
+from steps.errors import StepError, Temporary
+from steps.mysql.connection import Credentials
+from steps.mysql.gtid import GtidSet
+
+CONFIRM_SECONDS = 2.0
+"""How long a primary must lack transactions before they count as lost. A secondary can commit one slightly earlier."""
+CLOCK_SKEW = timedelta(seconds=1)
+"""Tolerance for comparing times of different clocks. Restarting a group takes longer."""
+
+
+class HistoryForked(StepError):
+    """The primary no longer has the transactions that were archived."""
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """The result of comparing one member with an archive or a backup.
+
+    Attributes:
+        difference: evidence that the member has other transactions, or has lost some; empty if there is none.
+        pending: why the comparison has no result yet; empty if it has one.
+    """
+
+    difference: str = ""
+    pending: str = ""
+
+    @property
+    def matches(self) -> bool:
+        """Whether the member has all transactions, and nothing shows that they are different ones."""
+        return not (self.difference or self.pending)
+
+
+def compare_members(
+    archive: Archive, last: Piece, addresses: Mapping[str, str], credentials: Credentials
+) -> list[tuple[MemberLog, Comparison]]:
+    """Compare the ONLINE members among `addresses` with an archive, in parallel.
+
+    Args:
+        archive: the history.
+        last: its last piece. It must have been read before this call.
+        addresses: of the servers, by pod.
+        credentials: an account that may read the binary log.
+
+    Raises:
+        HistoryForked: all primaries among them differ from the archive.
+    """
+    logs = [one for one in read_logs(addresses, credentials) if one.online and one.group == archive.history.group]
+
+    def compare(member: MemberLog) -> Comparison:
+        try:
+            difference = _different_commit(member, credentials, last)
+        except StepError as error:
+            return Comparison(pending=f"cannot read the binary log of {member.pod}: {error}")
+        return Comparison(difference) if difference else _compare_gtids(member, credentials, last.known)
+
+    with ThreadPoolExecutor() as pool:
+        results = list(zip(logs, pool.map(compare, logs), strict=True))
+    differences = [result.difference for member, result in results if member.primary]
+    if differences and all(differences):
+        raise HistoryForked(differences[0])
+    return results
+
+
+def why_not_following(extent: Extent, logs: Sequence[MemberLog], credentials: Credentials) -> str:
+    """Return why an archive no longer follows a live cluster; empty if it does.
+
+    Raises:
+        Temporary: no primary can be compared with the archive now.
+    """
+    if fork := extent.archive.history.ended_by:
+        return fork.reason
+    primaries = {one.pod: one.address for one in logs if one.primary}
+    try:
+        results = compare_members(extent.archive, extent.last, primaries, credentials)
+    except HistoryForked as error:
+        return str(error)
+    if not any(result.matches for _, result in results):
+        raise Temporary(next((result.pending for _, result in results if result.pending), "it has no primary"))
+    return ""
+
+
+def compare_backup(primary: MemberLog, credentials: Credentials, backup: Backup) -> Comparison:
+    """Compare a finished backup with the primary.
+
+    Raises:
+        StepError: the primary does not send its binary log.
+    """
+    held = gtids_of(backup)
+    committed = latest_commit(primary, credentials, held)
+    if committed and committed > snapshot_deadline(backup) + CLOCK_SKEW:
+        return Comparison(f"{primary.pod} committed one of its GTIDs at {iso(committed)}, after it was taken")
+    return _compare_gtids(primary, credentials, held)
+
+
+def snapshot_deadline(backup: Backup) -> datetime:
+    """Return a time before which all transactions of a backup were committed.
+
+    A manifest has whole seconds, and a dump of the operator may have waited for its locks after its start time.
+    """
+    return (backup.begin if backup.method == "tiphys" else backup.end) + timedelta(seconds=1)
+
+
+def _different_commit(member: MemberLog, credentials: Credentials, last: Piece) -> str:
+    """Compare commit times with those in the last manifest, which needs neither the piece's file nor its key."""
+    times = read_commits(member, credentials, last.gtids).values()
+    if times and last.first_commit and last.last_commit:
+        first, latest = min(times), max(times)
+        within = last.first_commit <= first and latest <= last.last_commit
+        same = (first, latest) == (last.first_commit, last.last_commit)
+        if same or (within and len(times) < len(last.gtids)):
+            return ""
+        return _describe(member, last.gtids, latest, last.last_commit)
+    committed = latest_commit(member, credentials, last.known)
+    if committed is None:
+        return ""
+    if last.last_commit and not last.file and member.executed.contains(last.known):
+        return "" if committed == last.last_commit else _describe(member, last.known, committed, last.last_commit)
+    newest = max([last.newest, last.last_commit or last.newest, *(gap.found for gap in last.gaps)])
+    tolerance = timedelta(seconds=1) + CLOCK_SKEW  # a first piece may have a backup's time, in whole seconds
+    return _describe(member, last.known, committed, newest) if committed > newest + tolerance else ""
+
+
+def _describe(member: MemberLog, gtids: GtidSet, found: datetime, archived: datetime) -> str:
+    return (
+        f"{member.pod} has other transactions under the GTIDs {gtids} than the archive (committed up to {iso(found)} "
+        f"instead of {iso(archived)})"
+    )
+
+
+def _compare_gtids(member: MemberLog, credentials: Credentials, gtids: GtidSet) -> Comparison:
+    """Distinguish a member that has yet to apply some transactions from a primary that has lost them."""
+    if member.executed.contains(gtids):
+        return Comparison()
+    pending = Comparison(pending=f"{member.pod} has not applied {gtids - member.executed} yet")
+    if not _has_lost(member, gtids):
+        return pending
+    time.sleep(CONFIRM_SECONDS)
+    for again in read_logs({member.pod: member.address}, credentials):
+        if again.view == member.view and (lost := _has_lost(again, gtids)):
+            return Comparison(f"the primary {member.pod} no longer has the transactions {lost}")
+    return pending
+
+
+def _has_lost(member: MemberLog, gtids: GtidSet) -> GtidSet:
+    """Return the transactions that a primary has neither committed nor in progress."""
+    return gtids - member.executed - member.owned if member.primary and not member.queued else GtidSet()

@@ -1,0 +1,104 @@
+"""Compares what a secondary sends with the primary's binary log, before it is archived.
+
+Reading everything twice would put the load on the primary that following a secondary avoids. A secondary can only
+acquire different transactions outside of the group or while it joins, so the comparison is limited to those that it
+had before the archiver connected, and to those that originate on the secondary itself.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from datetime import datetime
+from itertools import chain
+
+from steps.archive_binlogs.commits import comparable_time
+from steps.archive_binlogs.members import MemberLog, read_logs
+from steps.archive_binlogs.stream import follow
+from steps.binlogs.events import HEADER, Event, Transaction
+from steps.errors import StepError, Temporary
+from steps.log import log
+from steps.mysql.connection import Credentials
+from steps.mysql.gtid import Gtid, GtidSet
+
+WAIT_SECONDS = 3.0
+"""How much later than a secondary the primary may commit a transaction."""
+
+
+class MemberDiffers(Temporary):
+    """A member has other transactions than the primary or the archive. The archiver avoids it."""
+
+
+class Witness:
+    """The primary, as a second source for the transactions of one connection to a secondary.
+
+    If the primary cannot send them, they pass unchecked, because the secondary may have the only copy.
+    """
+
+    def __init__(self, member: MemberLog, primary: MemberLog | None, credentials: Credentials, known: GtidSet) -> None:
+        self._member, self._primary, self._credentials = member, primary, credentials
+        self._backlog = member.executed - known
+        self._left, self._confirmed = len(self._backlog), False
+        self._stack = ExitStack()
+        self._items: Iterator[Transaction | Event] | None = None
+        self._times: dict[Gtid, datetime | None] = {}
+
+    def check(self, transaction: Transaction, known: GtidSet) -> None:
+        """Compare a transaction if necessary. `known` is what has been archived.
+
+        Raises:
+            MemberDiffers: the primary has another transaction under this GTID, or none.
+        """
+        if self._primary is None:
+            return
+        first = next(transaction.events)
+        transaction.events = chain([first], transaction.events)
+        local = HEADER.unpack_from(first.data)[2] == self._member.server_id
+        old = self._left > 0 and transaction.gtid in self._backlog
+        self._left -= old
+        if (local or old or not self._confirmed) and transaction.gtid not in self._primary.purged:
+            self._compare(transaction, self._primary, known)
+        if self._items and self._confirmed and not (self._left or local):
+            self.close()
+
+    def close(self) -> None:
+        """Disconnect from the primary."""
+        self._items = None
+        self._times.clear()
+        self._stack.close()
+
+    def _compare(self, transaction: Transaction, primary: MemberLog, known: GtidSet) -> None:
+        pod, gtid = self._member.pod, transaction.gtid
+        try:
+            found = self._read_until(gtid, primary, known)
+        except StepError as error:
+            log("warning-given", message=f"{pod} is archived without comparing it with {primary.pod}: {error}")
+            self._primary = None
+            self.close()
+            return
+        if not found:
+            raise MemberDiffers(f"{pod} has the transaction {gtid}, which the primary {primary.pod} does not have")
+        if committed := self._times.pop(gtid):
+            if committed != transaction.committed:
+                raise MemberDiffers(f"{pod} has another transaction under {gtid} than the primary {primary.pod}")
+            self._confirmed = True
+
+    def _read_until(self, gtid: Gtid, primary: MemberLog, known: GtidSet) -> bool:
+        """Read the primary's binary log up to a transaction; return False if it does not have it."""
+        if self._items is None:
+            stream = self._stack.enter_context(follow(primary.address, self._credentials, known | primary.purged))
+            stream.set_patience(1)
+            self._items = iter(stream.reader)
+        deadline = time.monotonic() + WAIT_SECONDS
+        while gtid not in self._times:
+            if isinstance(item := next(self._items), Transaction):
+                self._times[item.gtid] = comparable_time(item)
+            elif time.monotonic() > deadline:  # heartbeats also arrive while the server searches its files
+                logs = [one for one in read_logs({primary.pod: primary.address}, self._credentials) if one.online]
+                if not logs:
+                    raise Temporary("it is no longer ONLINE")
+                if gtid not in logs[0].executed - logs[0].purged:
+                    return False
+                deadline = time.monotonic() + WAIT_SECONDS
+        return True

@@ -1,0 +1,229 @@
+"""A real server that reuses its GTIDs, and what the archiver, the checks and a recovery make of it."""
+
+import json
+import shutil
+import time
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+from backup_server import lone_server, test_address, versity_bucket, wait_for_a_free_name
+from binlog_help import Archived, purge, reset_gtids, sql
+from mysql_group import ROOT, as_new, mysql_group
+from platform_help import eventually
+
+from steps.binlogs.archive import archives_of
+from steps.binlogs.plan import RecoveryTarget
+from steps.binlogs.spans import span_of
+from steps.dumps.catalog import read_catalog
+from steps.errors import Refused
+from steps.health.binlog_status import read_binlog_status
+from steps.mysql.gtid import GtidSet
+from steps.restore.recovery import recover
+from steps.restore.recovery_target import find_plan
+from steps.restore.rows import Target
+from steps.verify_backup.replay import check_archive
+from tiphys.binlogs.status import history_lines, history_values
+
+
+@pytest.fixture(scope="module")
+def bucket(versitygw, tmp_path_factory):
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 81)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def source(tmp_path_factory):
+    with mysql_group(tmp_path_factory.mktemp("source"), [test_address(96, 82)]) as servers:
+        yield servers[0]
+
+
+@pytest.fixture(scope="module")
+def copy(tmp_path_factory):
+    with lone_server(tmp_path_factory.mktemp("copy"), test_address(96, 83)) as made:
+        yield made
+
+
+@pytest.fixture
+def shop(source, bucket):
+    as_new(source)
+    sql(source, "CREATE SCHEMA shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, n INT DEFAULT 0)")
+    return Archived([source], bucket)
+
+
+def insert(shop, number):
+    return shop.commit(f"INSERT INTO shop.t (id) VALUES ({number})")
+
+
+def overtake(shop, gtids):
+    """Commit transactions until the server has used all of these GTIDs again, and one more."""
+    return shop.commit(*["UPDATE shop.t SET n = n + 1"] * (len(gtids - shop.executed()) + 1))
+
+
+def recovered(shop, copy, backup="latest", **target):
+    as_new(copy)
+    sql(copy, "RESET BINARY LOGS AND GTIDS")
+    recover(Target(copy.address, ROOT), find_plan(shop.bucket, backup, shop.name, "tiphys", RecoveryTarget(**target)))
+    return [number for (number,) in sql(copy, "SELECT id FROM shop.t ORDER BY id")]
+
+
+def histories(shop):
+    return archives_of(shop.bucket, "tiphys", shop.name)
+
+
+def backup_named(shop, name):
+    return next(one for one in read_catalog(shop.bucket).backups if one.name == name)
+
+
+def status(shop):
+    return read_binlog_status(shop.bucket, shop.resource, read_catalog(shop.bucket).backups, datetime.now(UTC))
+
+
+def verified(shop, name, copy):
+    scratch = Target(copy.address, ROOT)
+    return check_archive(shop.bucket, backup_named(shop, name), scratch, lambda: (shop.addresses, ROOT))
+
+
+def catch_up(shop):
+    with shop.archiving_across_forks(max_lag=0.5):
+        pass
+
+
+def restart(server, prepare):
+    server.kill()
+    prepare()
+    server.start()
+    server.wait()
+    server.join(bootstrap=True)
+
+
+def test_a_reset_under_a_running_archiver_begins_a_history_that_needs_a_backup(shop, copy):
+    first = shop.back_up()
+    with shop.archiving_across_forks():
+        archived = insert(shop, 1)
+        eventually(lambda: shop.archive.extent().last.known.contains(archived))
+        reset_gtids(shop.primary)
+        insert(shop, 2)
+    new, old = histories(shop)
+    fork = old.history.ended_by
+    assert (new.history.parent, new.history.begun_by) == (old.history.name, fork)
+    assert status(shop).needs_backup and status(shop).fork == fork
+    catalog = read_catalog(shop.bucket)
+    assert history_values(old.extent(), catalog, newest=False)["state"] == "ended"
+    text = " ".join(" ".join(history_lines(new.extent(), catalog, newest=True)).split())
+    assert "after a fork" in text and "tiphys submit backup" in text
+    assert "no longer follows" in verified(shop, first, copy).problem
+
+    with pytest.raises(Refused, match=r"forked.*submit backup.*set until=") as refusal:
+        shop.plan()
+    advised = datetime.fromisoformat(str(refusal.value).rpartition("until=")[2].rstrip("."))
+    assert recovered(shop, copy, until=advised) == [1]
+
+    shop.back_up()
+    insert(shop, 3)
+    catch_up(shop)
+    assert not status(shop).needs_backup and len(histories(shop)) == 2
+    assert recovered(shop, copy) == [1, 2, 3]
+
+
+def test_a_reset_while_the_archiver_is_down_is_found_after_the_numbers_have_passed(shop, copy):
+    first = shop.back_up()
+    wait_for_a_free_name()
+    reused = insert(shop, 1)
+    catch_up(shop)
+    old = shop.archive.extent()
+    reset_gtids(shop.primary)
+    insert(shop, 2)
+    after_fork = shop.back_up()
+    assert span_of(backup_named(shop, after_fork), old) is None, "although the archive has all of its GTIDs"
+    overtake(shop, old.last.known)
+    insert(shop, 3)
+    found = verified(shop, first, copy)
+    assert "other transactions" in found.problem and found.rpo_seconds is None
+
+    catch_up(shop)
+    assert len(histories(shop)) == 2 and status(shop).backup == after_fork
+    assert recovered(shop, copy) == [1, 2, 3]
+    (gtid,) = reused
+    with pytest.raises(Refused, match=f"reused GTIDs.*{after_fork}.*{first}"):
+        recovered(shop, copy, until_gtid=gtid)
+    assert recovered(shop, copy, first, until_gtid=gtid) == [1]
+
+
+@pytest.mark.soak
+def test_a_reset_is_found_if_nothing_was_archived_before_it(shop):
+    shop.bucket.delete(f"{shop.archive.prefix}history.json")
+    shop.bucket.delete(shop.archive.manifest_key(0))
+    insert(shop, 1)
+    catch_up(shop)
+    known = shop.archive.extent().last.known
+    reset_gtids(shop.primary)
+    overtake(shop, known)
+    catch_up(shop)
+    assert len(histories(shop)) == 2
+
+
+@pytest.mark.soak
+def test_a_restart_a_purge_and_a_reset_that_keeps_the_gtids_continue_the_history(shop, copy):
+    shop.back_up()
+    with shop.archiving_across_forks():
+        insert(shop, 1)
+        restart(shop.primary, lambda: None)
+        insert(shop, 2)
+    purge(shop.primary)
+    catch_up(shop)
+    executed = shop.executed()
+    sql(shop.primary, "STOP GROUP_REPLICATION", "RESET BINARY LOGS AND GTIDS", f"SET GLOBAL gtid_purged = '{executed}'")
+    shop.primary.join(bootstrap=True)
+    insert(shop, 3)
+    catch_up(shop)
+    assert len(histories(shop)) == 1 and recovered(shop, copy) == [1, 2, 3]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("overtaken", [False, True])
+@pytest.mark.parametrize("archived", [False, True])
+def test_a_backup_of_transactions_that_a_rollback_lost_is_not_continued(shop, copy, tmp_path, archived, overtaken):
+    data = shop.primary.folder / "data"
+    shop.back_up()
+    insert(shop, 1)
+    catch_up(shop)
+    restart(shop.primary, lambda: shutil.copytree(data, tmp_path / "snapshot"))
+    insert(shop, 2)
+    lost = backup_named(shop, shop.back_up())
+    if archived:
+        catch_up(shop)
+    time.sleep(2)  # the tolerance for clocks
+    restart(shop.primary, lambda: (shutil.rmtree(data), shutil.move(tmp_path / "snapshot", data)))
+    if overtaken:
+        overtake(shop, GtidSet.parse(lost.gtid_executed))
+    catch_up(shop)
+    assert len(histories(shop)) == 1 + archived and status(shop).backup != lost.name
+    if archived:
+        assert recovered(shop, copy, until=histories(shop)[1].history.ended_by.after) == [1, 2]
+        shop.back_up()
+    insert(shop, 3)
+    catch_up(shop)
+    assert recovered(shop, copy) == [1, 3]
+
+
+@pytest.mark.soak
+def test_a_fork_that_an_older_archiver_has_missed_is_found_and_splits_the_backups(shop, copy):
+    first = shop.back_up()
+    wait_for_a_free_name()
+    insert(shop, 1)
+    shop.catch_up()
+    key = f"{shop.archive.prefix}history.json"
+    released = ("format", "namespace", "cluster", "id", "group", "created", "administrator", "parent")
+    shop.bucket.put(key, json.dumps({name: json.loads(shop.bucket.get(key))[name] for name in released}).encode())
+    reset_gtids(shop.primary)
+    insert(shop, 2)
+    after_fork = shop.back_up()
+    shop.archive.save_status(replace(shop.archive.extent().status, complete_until=datetime.now(UTC)))
+    catch_up(shop)
+    spans = {
+        name: [span_of(backup_named(shop, name), one.extent()) is not None for one in histories(shop)]
+        for name in (first, after_fork)
+    }
+    assert spans == {first: [False, True], after_fork: [True, False]}
+    assert recovered(shop, copy) == [1, 2]
