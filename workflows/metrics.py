@@ -192,6 +192,7 @@ METRICS = (
             ("stale_archives", "stale", "Binlog archives that are missing, unreadable, or two minutes overdue."),
             ("gaps", "gaps", "Gaps in binlog archives with no backup after them."),
             ("archives_without_backup", "without-backup", "Binlog archives that continue no good backup."),
+            ("forks", "forks", "Binlog archives that forked in the last hour, or have had no backup since a fork."),
         )
     ),
     Metric(

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from steps.binlogs.archive import Extent, archives_of
-from steps.binlogs.documents import Gap
+from steps.binlogs.documents import Fork, Gap
 from steps.binlogs.spans import belongs_to, gtids_of
 from steps.dumps.catalog import FAIL, Backup, parse_time
 from steps.kube.client import Object
@@ -15,6 +15,8 @@ from steps.s3.bucket import Bucket
 
 GRACE = timedelta(minutes=2)
 """Added to the allowed lag: enough for the schedule to start another archiver."""
+FORK_REPORTED = timedelta(hours=1)
+"""A fork may have lost data, and a new backup follows within minutes. The metrics count it for at least this long."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -29,6 +31,7 @@ class BinlogStatus:
         problem: what keeps the archiver from working, in its own words.
         backup: the newest good backup that the archive continues; empty if there is none.
         open_gaps: the gaps after that backup.
+        fork: the fork that began it, or that ended it if no new history has begun yet.
     """
 
     history: str
@@ -38,6 +41,7 @@ class BinlogStatus:
     problem: str = ""
     backup: str = ""
     open_gaps: tuple[Gap, ...] = ()
+    fork: Fork | None = None
 
     @property
     def stale(self) -> bool:
@@ -49,6 +53,10 @@ class BinlogStatus:
         """Whether no backup leads to its end."""
         return not self.backup or bool(self.open_gaps)
 
+    def has_forked(self, now: datetime) -> bool:
+        """Tell whether there was a fork recently, or one without a backup after it."""
+        return self.fork is not None and (not self.backup or now - self.fork.found < FORK_REPORTED)
+
 
 def read_binlog_status(
     bucket: Bucket, cluster: Object, backups: Sequence[Backup], now: datetime
@@ -57,7 +65,8 @@ def read_binlog_status(
     metadata = cluster["metadata"]
     created = parse_time(metadata["creationTimestamp"])
     archives = archives_of(bucket, metadata["namespace"], metadata["name"])
-    extents = [archive.extent() for archive in archives if archive.history.created == created]
+    own = [archive for archive in archives if archive.history.is_of_cluster(created)]
+    extents = [archive.extent() for archive in [one for one in own if not one.history.ended_by] or own[:1]]
     return binlog_status(max(extents, key=lambda one: one.complete_until), backups, now) if extents else None
 
 
@@ -69,7 +78,7 @@ def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> B
         for one in backups
         if one.verdict != FAIL and belongs_to(one, history) and gtids_of(one).contains(extent.first.before)
     ]
-    backup = max(usable, key=lambda one: one.begin, default=None)
+    backup = max(usable, key=lambda one: one.begin, default=None) if not history.ended_by else None
     return BinlogStatus(
         history=history.id,
         lag=max(timedelta(0), now - extent.complete_until),
@@ -78,4 +87,5 @@ def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> B
         problem=status.problem if status else "",
         backup=backup.name if backup else "",
         open_gaps=tuple(gap for gap in extent.last.gaps if not (backup and gtids_of(backup).contains(gap.gtids))),
+        fork=history.ended_by or history.begun_by,
     )

@@ -7,6 +7,7 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
+from steps.binlogs.documents import iso
 from steps.binlogs.replay import CHANNEL
 from steps.dumps.catalog import Catalog
 from steps.errors import StepError
@@ -78,10 +79,15 @@ def _judge_backup(status: BinlogStatus) -> Finding:
     if status.open_gaps:
         seen = f"no backup after the gap {first([str(gap) for gap in status.open_gaps], 2)}"
         return Finding("binlog gap", CRITICAL, seen, "no later moment can be restored", _BACK_UP)
+    if status.fork and not status.backup:
+        seen = f"no backup after the history forked {status.fork}"
+        means = "the cluster may have lost transactions, and no time after the fork can be restored"
+        return Finding("binlog fork", CRITICAL, seen, means, _BACK_UP)
     if not status.backup:
         seen = "the archive continues no good backup"
         return Finding("binlog backup", WARNING, seen, "no moment can be restored", _BACK_UP)
-    return Finding("binlog backup", OK, f"the archive continues {status.backup}")
+    forked = f"; its history began with a fork found at {iso(status.fork.found)}" if status.fork else ""
+    return Finding("binlog backup", OK, f"the archive continues {status.backup}{forked}")
 
 
 def judge_recovery(servers: Sequence[Server]) -> list[Finding]:

@@ -30,6 +30,9 @@ class ScheduleBinlogsOutputs:
     stale: int = parameter("Archives that are behind, missing or unreadable.", is_global=True)
     gaps: int = parameter("Gaps with no backup after them.", is_global=True)
     without_backup: int = parameter("Archives that continue no backup.", is_global=True)
+    forks: int = parameter(
+        "Archives whose history forked in the last hour, or has had no backup since a fork.", is_global=True, default=0
+    )
 
 
 @step("schedule-binlogs")
@@ -38,7 +41,7 @@ def schedule_binlogs(namespace: str) -> ScheduleBinlogsOutputs:
     """Keep an archiver running for each cluster labelled tiphys.dev/binlogs: "on".
 
     Its parameters come from the cluster's annotation tiphys.dev/archive-binlogs, such as max-lag-seconds=30. Also
-    starts a backup if the archive continues none, or none follows its last gap.
+    starts a backup if the archive continues none, or none follows its last gap or fork.
     """
     return reconcile(client.connect(namespace), datetime.now(UTC))
 
@@ -51,7 +54,7 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
     """
     resources = opted_in(kube.all("innodbclusters", f"{BINLOGS_LABEL}=on"), BINLOGS_LABEL)
     if not resources:
-        return _outputs([], [])
+        return _outputs([], [], now)
     template, live = kube.get("workflowtemplates", ARCHIVE), live_runs(kube)
     clusters, statuses, problems = list[ClusterRuns](), list[BinlogStatus](), list[str]()
     for resource in resources:
@@ -70,7 +73,7 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
                     statuses.append(status)
                     runs.remove_silent_archivers(status)
                     runs.ensure_backup(status)
-    outputs = _outputs(clusters, statuses)
+    outputs = _outputs(clusters, statuses, now)
     if problems:
         raise ScheduleProblem(" ".join(problems), outputs=outputs)
     return outputs
@@ -84,11 +87,14 @@ def _collecting(problems: list[str], subject: str) -> Iterator[None]:
         problems.append(f"{subject}: {str(error).rstrip('.')}.")
 
 
-def _outputs(clusters: Sequence[ClusterRuns], statuses: Sequence[BinlogStatus]) -> ScheduleBinlogsOutputs:
+def _outputs(
+    clusters: Sequence[ClusterRuns], statuses: Sequence[BinlogStatus], now: datetime
+) -> ScheduleBinlogsOutputs:
     return ScheduleBinlogsOutputs(
         runs=" ".join(name for runs in clusters for name in runs.started),
         lag_seconds=max((round(one.lag.total_seconds(), 3) for one in statuses), default=None if clusters else 0),
         stale=len(clusters) - sum(not one.stale for one in statuses),
         gaps=sum(len(one.open_gaps) for one in statuses),
         without_backup=sum(not one.backup for one in statuses),
+        forks=sum(one.has_forked(now) for one in statuses),
     )

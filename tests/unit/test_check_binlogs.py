@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.binlogs.documents import Gap
+from steps.binlogs.documents import Fork, Gap
 from steps.health.backup_status import BackupStatus
 from steps.health.binlog_status import BinlogStatus
 from steps.health.binlogs import Archiving, judge_archiving
@@ -14,6 +14,7 @@ from steps.mysql.gtid import GtidSet
 
 SECOND, NOW = timedelta(seconds=1), datetime.now(UTC)
 PROTECTED = BackupStatus(backups=True, production=True, age=timedelta(days=9))
+FORK = Fork(after=NOW, found=NOW, reason="the primary has lost transactions")
 CURRENT = BinlogStatus(history="h", lag=4 * SECOND, silence=SECOND, max_lag=10 * SECOND, backup="b")
 
 
@@ -32,6 +33,8 @@ def problems(archiving, **protection):
         ({"problem": "corrupt"}, {"binlogs": WARNING}),
         ({"backup": ""}, {"binlog backup": WARNING}),
         ({"open_gaps": (Gap(GtidSet(), NOW, NOW),)}, {"binlog gap": CRITICAL}),
+        ({"fork": FORK, "backup": ""}, {"binlog fork": CRITICAL}),
+        ({"fork": FORK}, {}),
     ],
 )
 def test_each_problem_has_its_finding(changes, expected):
@@ -50,3 +53,9 @@ def test_binlogs_without_backups_grow_forever():
 def test_only_a_new_cluster_may_lack_its_archive():
     assert problems(Archiving(True), age=SECOND) == {}
     assert problems(Archiving(True)) == problems(Archiving(True, error="denied"), age=SECOND) == {"binlogs": WARNING}
+
+
+def test_a_fork_is_counted_for_an_hour_and_for_as_long_as_no_backup_follows():
+    forked, later = replace(CURRENT, fork=FORK), NOW + timedelta(hours=2)
+    assert forked.has_forked(NOW) and replace(forked, backup="").has_forked(later)
+    assert not forked.has_forked(later) and not replace(CURRENT, backup="").has_forked(NOW)

@@ -60,6 +60,9 @@ def history_values(extent: Extent, catalog: Catalog, *, newest: bool) -> dict[st
         "end": iso(extent.complete_until),
         "recoverable": [span_values(span) for span in recoverable_spans(catalog.backups, extent)],
         "gaps": [_gap_values(gap) for gap in _gaps(extent)],
+        "begunByFork": history.begun_by and history.begun_by.document(),
+        "endedByFork": history.ended_by and history.ended_by.document(),
+        "foreignBackups": list(history.foreign_backups),
     }
 
 
@@ -67,15 +70,19 @@ def history_lines(extent: Extent, catalog: Catalog, *, newest: bool) -> Iterator
     """Yield the same as text."""
     history, state = extent.archive.history, _state(extent, catalog.at, newest)
     spans = recoverable_spans(catalog.backups, extent)
+    foreign = [one.name for one in catalog.backups if one.name in history.foreign_backups]
     facts = [
         ("state", state if state == "ended" else f"{state}, {age(extent.complete_until, catalog.at)} behind"),
         ("problem", extent.status.problem if extent.status and state != "ended" else ""),
         ("parent", history.parent),
+        ("began", f"after a fork {history.begun_by}" if history.begun_by else ""),
+        ("forked", str(history.ended_by or "")),
         ("archived", span_text(Span(extent.begin, extent.complete_until))),
         *(("recoverable", text) for text in list(map(span_text, spans)) or ["nothing: it continues no backup"]),
         *(("gap", str(gap)) for gap in _gaps(extent)),
+        *(("skips", f"backup {name}, which has transactions that the primary lacks") for name in foreign),
     ]
-    if state == "stopped":
+    if state == "stopped" or (newest and history.ended_by):
         facts.append(("next step", "if the cluster exists, check its label tiphys.dev/binlogs and `tiphys runs`"))
     elif state != "ended" and (not spans or spans[-1].gap):
         facts.append(("next step", f"tiphys submit backup -p cluster={history.cluster}"))
@@ -85,6 +92,8 @@ def history_lines(extent: Extent, catalog: Catalog, *, newest: bool) -> Iterator
 
 
 def _state(extent: Extent, now: datetime, newest: bool) -> str:
+    if extent.archive.history.ended_by:
+        return "ended"
     status = extent.status
     last_seen, max_lag = (status.written, status.max_lag_seconds) if status else (extent.last.newest, 0)
     if now - last_seen > timedelta(seconds=max(SILENT_SECONDS, max_lag)):

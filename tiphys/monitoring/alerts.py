@@ -107,6 +107,15 @@ ALERTS = (
         "`check-cluster` names the gap. The schedule starts a backup: see that it succeeds.",
     ),
     Alert(
+        "TiphysBinlogFork",
+        f"{by_namespace(series('tiphys_binlog_forks'))} > 0",
+        "critical",
+        "0m",
+        "A cluster lost archived transactions or reused their GTIDs in the last hour, or has had no backup since.",
+        "The history of {{ $value }} clusters in {{ $labels.cluster_namespace }} has forked.",
+        "`tiphys binlogs status` shows the fork. Check whether data was lost, and that the new backup succeeds.",
+    ),
+    Alert(
         "TiphysBinlogArchiveWithoutBackup",
         f"{by_namespace(series('tiphys_binlog_archives_without_backup'))} > 0",
         "warning",

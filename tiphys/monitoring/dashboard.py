@@ -141,6 +141,7 @@ PANELS = (
             (_of_namespace("tiphys_binlog_stale_archives"), "{{cluster_namespace}} stale"),
             (_of_namespace("tiphys_binlog_gaps"), "{{cluster_namespace}} gaps with no later backup"),
             (_of_namespace("tiphys_binlog_archives_without_backup"), "{{cluster_namespace}} without a backup"),
+            (_of_namespace("tiphys_binlog_forks"), "{{cluster_namespace}} forked"),
         ],
         about="Of all clusters in the namespace; check-cluster has the details.",
         limit=1,
