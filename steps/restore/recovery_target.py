@@ -5,18 +5,24 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from steps.binlogs.archive import Extent, archives_of
+from steps.binlogs.documents import iso
+from steps.binlogs.history_choice import check_unambiguous
 from steps.binlogs.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.declare import option
-from steps.dumps.catalog import find_backup, read_catalog
+from steps.dumps.catalog import find_backup, parse_time, read_catalog
 from steps.dumps.encryption import Keyring
 from steps.errors import BadParameters
+from steps.health.binlog_status import binlog_status
+from steps.kube.client import Object
 from steps.log import log
 from steps.parameters import Text
 from steps.restore.foreign_dumps import is_foreign
+from steps.restore.partial_backups import log_choice
 from steps.s3.bucket import Bucket
 
 MOMENT = Text("a time such as 2026-12-18T10:00:00+09:00, or latest", "A-Za-z0-9:.+ -", 60)
@@ -35,7 +41,8 @@ def recovery_options(function: Callable[..., Any]) -> Callable[..., Any]:
             "--until",
             MOMENT,
             "Replay the binlog archive up to this time, with its zone (2026-12-18T10:00:00+09:00), or latest: to "
-            "its end. backup=latest then means the newest backup before that.",
+            "its end. backup=latest then means the newest backup before that, or a more complete one that is up to a "
+            "week older.",
         ),
     ):
         function = option(name, type=kind, default=None, help=text)(function)
@@ -70,8 +77,25 @@ def parse_target(
     )
 
 
-def find_plan(bucket: Bucket, backup: str, cluster: str, namespace: str, target: RecoveryTarget) -> RecoveryPlan:
+def find_plan(
+    bucket: Bucket,
+    backup: str,
+    cluster: str,
+    namespace: str,
+    target: RecoveryTarget,
+    live: Object | None = None,
+    into: str = "",
+) -> RecoveryPlan:
     """Plan a recovery from the backup of a name, or for ``latest`` from the best one of a cluster.
+
+    Args:
+        bucket: holds backups and archive.
+        backup: a name, or ``latest``.
+        cluster: the cluster that ``latest`` refers to.
+        namespace: of that cluster.
+        target: where to end.
+        live: the InnoDBCluster that is named `cluster` now, if there is one.
+        into: the name of the cluster to recover into.
 
     Raises:
         StepError: there is no such backup, or no way from it to the target.
@@ -82,14 +106,38 @@ def find_plan(bucket: Bucket, backup: str, cluster: str, namespace: str, target:
         if not is_foreign(backup):
             find_backup(bucket, backup, cluster, namespace)  # says which there are
         raise BadParameters(f"{backup} is no backup of Tiphys, so no binlog archive continues it: use backup=latest")
+    source = backups[0].cluster, backups[0].namespace
+    created = parse_time(live["metadata"]["creationTimestamp"]) if live and source == (cluster, namespace) else None
+    ignored = None
+    if created and into == cluster and (earlier := [one for one in backups if one.begin < created]):
+        # The target has the source's name. It is empty or half recovered, so its own history is not the latest.
+        backups, ignored, created = earlier, created, None
     deadline = time.monotonic() + ARCHIVER_SECONDS
     while True:
+        found = archives_of(bucket, backups[0].namespace, backups[0].cluster)
+        archives = [one for one in found if not one.history.is_of_cluster(ignored)]
+        if backup == "latest":
+            check_unambiguous(archives, backups, target.named)
         try:
-            plan = plan_recovery(bucket, backups, target, Keyring.read(os.environ))
+            plan = plan_recovery(bucket, backups, target, Keyring.read(os.environ), archives, created)
         except NotArchivedYet:
             if time.monotonic() > deadline:
                 raise
             time.sleep(1)
         else:
             log("recovery-planned", backup=plan.backup.name, transactions=len(plan.gtids), gtids=str(plan.gtids))
+            log_choice(plan.backup, catalog.of(*source))
+            if target.is_latest:
+                _warn_if_stale(plan.archive.extent())
             return plan
+
+
+def _warn_if_stale(extent: Extent) -> None:
+    """Without a running archiver, neither later transactions nor a fork have been recorded."""
+    status = binlog_status(extent, [], datetime.now(UTC))
+    if status.problem or status.lag > status.max_lag + timedelta(seconds=ARCHIVER_SECONDS):
+        log(
+            "warning-given",
+            message=f"The binlog archive ends at {iso(extent.complete_until)}. Anything that "
+            f"{extent.archive.history.cluster} has committed or lost since then is not part of this recovery.",
+        )

@@ -8,15 +8,16 @@ from dataclasses import dataclass
 import click
 
 from steps.declare import option
-from steps.dumps.catalog import find_backup
-from steps.dumps.layout import backup_prefix
+from steps.dumps.catalog import find_backup, parse_backup, read_catalog, read_head
+from steps.dumps.layout import InvalidDump, backup_prefix
 from steps.dumps.scope import parse_tables
 from steps.dumps.source import S3Source
 from steps.errors import BadParameters
 from steps.kube.client import Kube
 from steps.parameters import CLUSTER_NAME, Text
 from steps.restore.foreign_dumps import BACKUP, find_foreign, is_foreign
-from steps.s3.bucket import Bucket
+from steps.restore.partial_backups import best_of_latest, log_choice
+from steps.s3.bucket import Bucket, ObjectNotFound
 
 SCHEMA_NAMES = Text("names of schemas, separated by commas", "A-Za-z0-9_,$-", 2000, form="names")
 TABLE_NAMES = Text("schema.table, several separated by commas", "A-Za-z0-9_,.$-", 2000, form="names")
@@ -65,6 +66,7 @@ class RestoreRequest:
         ours: whether it lies below this bucket's `backups/`.
         schemas: chosen ones; all where these and `tables` are empty.
         tables: chosen ones, as schema and table.
+        left_out: the `include` and `exclude` that the backup was made with; empty if it is complete.
     """
 
     source: S3Source
@@ -72,6 +74,7 @@ class RestoreRequest:
     ours: bool
     schemas: list[str]
     tables: Sequence[tuple[str, str]]
+    left_out: str = ""
 
 
 def check_options(backup: str, from_cluster: str | None) -> None:
@@ -107,7 +110,23 @@ def resolve(
         source = find_backup(bucket, backup, from_cluster or cluster, kube.namespace)
     folder = source.prefix.rstrip("/").rpartition("/")[2]
     ours = (source.bucket.name, source.prefix) == (bucket.name, backup_prefix(folder))
-    return RestoreRequest(source, folder if ours else backup, ours, _listed_in(schemas), chosen)
+    if not (ours and _is_partial(bucket, folder)):
+        return RestoreRequest(source, folder if ours else backup, ours, _listed_in(schemas), chosen)
+    catalog = read_catalog(bucket, leftovers=False)
+    found = parse_backup(folder, read_head(bucket, folder))
+    siblings = catalog.of(found.cluster, found.namespace)
+    if backup == "latest":
+        found = best_of_latest(bucket, [found, *siblings])
+    log_choice(found, siblings)
+    source = S3Source(bucket, backup_prefix(found.name))
+    return RestoreRequest(source, found.name, ours, _listed_in(schemas), chosen, found.selection)
+
+
+def _is_partial(bucket: Bucket, name: str) -> bool:
+    try:
+        return bool(parse_backup(name, read_head(bucket, name)).selection)
+    except (ObjectNotFound, InvalidDump):  # another tool's dump, or damage that the restore reports
+        return False
 
 
 def _listed_in(text: str | None) -> list[str]:

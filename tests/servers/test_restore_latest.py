@@ -1,0 +1,164 @@
+"""Which backup and which history `latest` means, on manifests in a real S3 server."""
+
+import json
+import uuid
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+
+import pytest
+from backup_server import test_address, versity_bucket
+
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import Gap, History, Piece, iso
+from steps.binlogs.plan import RecoveryTarget
+from steps.dumps.manifest import Manifest
+from steps.errors import Refused
+from steps.mysql.gtid import GtidSet
+from steps.restore import recovery_target, request
+from steps.s3.inventory import delete_objects
+
+NOW = datetime.now(UTC).replace(microsecond=0)
+SESSIONS, LOGS = "web.sessions", "web.logs"
+
+
+def day(number):
+    return NOW - timedelta(days=20 - number)
+
+
+class Shop:
+    """A cluster that commits transaction N on day N; today is day 20."""
+
+    def __init__(self, bucket, first=1, last=20, gap=None):
+        self.bucket, self.group = bucket, str(uuid.uuid4())
+        history = History(namespace="tiphys", cluster="shop", id=f"h{first}", group=self.group, created=day(first))
+        self.archive, gaps = Archive(bucket, history), ()
+        for number in range(first, last + 1):
+            known, own = (GtidSet({self.group: ((begin, number),)}) for begin in (first, number))
+            content = {}
+            if number == gap:
+                gaps = (Gap(own, day(number - 1), day(number)),)
+            else:
+                bucket.put(file := self.archive.new_file_key(number), b"x")
+                content = {"gtids": own, "file": file, "size": 1, "last_commit": day(number)}
+            self.archive.append(Piece(number=number, known=known, newest=day(number), gaps=gaps, **content))
+        self.archive.save_history()
+        self.first = first
+
+    def back_up(self, number, *exclude, holds=None, include=()):
+        name, time = f"shop-{day(number):%Y%m%d-%H%M%S}", day(number).isoformat()
+        source = {"cluster": "shop", "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}
+        content = {"gtid_executed": f"{self.group}:{self.first}-{holds or number}", "tables": {}}
+        manifest = Manifest(name=name, begin=time, end=time, include=include, exclude=exclude, **source, **content)
+        self.bucket.put(f"backups/{name}/tiphys.json", manifest.dump())
+        return name
+
+
+@pytest.fixture(scope="module")
+def s3(versitygw, tmp_path_factory):
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 87)) as made:
+        yield made
+
+
+@pytest.fixture
+def bucket(s3, monkeypatch):
+    monkeypatch.setattr(recovery_target, "ARCHIVER_SECONDS", 0)
+    delete_objects(s3, s3.keys(""))
+    return s3
+
+
+def logged(capsys, event):
+    lines = [json.loads(line) for line in capsys.readouterr().err.splitlines() if line.startswith("{")]
+    return [line for line in lines if line["event"] == event]
+
+
+def plan(bucket, backup="latest", created=None, into="copy", **target):
+    live = created and {"metadata": {"creationTimestamp": created.isoformat()}}
+    return recovery_target.find_plan(bucket, backup, "shop", "tiphys", RecoveryTarget(**target), live, into)
+
+
+def resolve(bucket, backup="latest"):
+    options = {"cluster": "shop", "backup": backup, "from_cluster": None, "schemas": None, "tables": None}
+    found = request.resolve(SimpleNamespace(namespace="tiphys"), bucket, **options)
+    assert found.source.prefix == f"backups/{found.name}/"
+    return found.name, found.left_out
+
+
+def test_a_recovery_prefers_a_recent_complete_backup(bucket, capsys):
+    shop = Shop(bucket, first=14)
+    shop.back_up(15)
+    complete = shop.back_up(16)
+    shop.back_up(17, SESSIONS)
+    shop.back_up(18, SESSIONS, LOGS)
+    found = plan(bucket)
+    assert (found.backup.name, len(found.gtids)) == (complete, 4) and not logged(capsys, "backup-partial")
+
+
+def test_a_recovery_uses_the_nightly_backup_if_all_recent_ones_exclude_the_same(bucket, capsys):
+    shop = Shop(bucket, first=9)
+    complete = shop.back_up(9)
+    shop.back_up(17, SESSIONS)
+    nightly = shop.back_up(18, SESSIONS)
+    shop.back_up(19, SESSIONS, LOGS)
+    assert plan(bucket).backup.name == nightly
+    (line,) = logged(capsys, "backup-partial")
+    assert line["left_out"] == f"exclude={SESSIONS}" and complete in line["next"]
+
+
+@pytest.mark.parametrize("gap", [17, None], ids=["gap", "missing-file"])
+def test_a_recovery_uses_the_partial_backup_if_the_complete_one_does_not_reach_the_target(bucket, capsys, gap):
+    shop = Shop(bucket, first=16, gap=gap)
+    delete_objects(bucket, bucket.keys(f"{shop.archive.prefix}files/0000000/017"))
+    shop.back_up(16)
+    partial = shop.back_up(18, SESSIONS)
+    assert plan(bucket).backup.name == partial and logged(capsys, "backup-partial")
+
+
+def test_a_plain_restore_prefers_a_complete_backup_only_if_it_has_the_same_transactions(bucket, capsys):
+    shop = Shop(bucket, first=16, last=16)
+    table = shop.back_up(16, include=("web.orders",))
+    assert resolve(bucket) == (table, "include=web.orders")
+    complete = shop.back_up(17)
+    partial = shop.back_up(18, SESSIONS, holds=17)
+    assert resolve(bucket) == (complete, "")
+    assert resolve(bucket, partial) == (partial, f"exclude={SESSIONS}")
+    newer = shop.back_up(19, SESSIONS)
+    assert resolve(bucket) == (newer, f"exclude={SESSIONS}")
+    assert [line["backup"] for line in logged(capsys, "backup-partial")] == [table, partial, newer]
+
+
+def test_until_latest_is_refused_if_the_cluster_was_created_again_and_has_no_backup(bucket):
+    old = Shop(bucket, first=15, last=17).back_up(15)
+    way_out = f"submit backup.*until={iso(day(17))}"
+    with pytest.raises(Refused, match=f"was created again.*{way_out}"):
+        plan(bucket, created=day(18))
+    shop = Shop(bucket, first=18)
+    for backup in ("latest", old):
+        with pytest.raises(Refused, match=f"began a new history.*{way_out}"):
+            plan(bucket, backup)
+    assert plan(bucket, until=day(17)).backup.name == old
+    new = shop.back_up(19)
+    assert plan(bucket, created=day(18)).backup.name == new
+
+
+def test_a_recovery_under_the_same_name_ignores_the_history_and_backups_of_its_target(bucket):
+    old = Shop(bucket, first=15, last=17).back_up(15)
+    Shop(bucket, first=18).back_up(19)
+    found = plan(bucket, created=day(18), into="shop")
+    assert (found.backup.name, len(found.gtids)) == (old, 2)
+
+
+def test_a_backup_that_is_newer_than_a_stopped_archive_is_not_rolled_forward(bucket, capsys):
+    shop = Shop(bucket, first=15, last=17)
+    shop.back_up(15)
+    plan(bucket)
+    assert iso(day(17)) in logged(capsys, "warning-given")[0]["message"]
+    after_fork = shop.back_up(18, holds=16)
+    with pytest.raises(Refused, match=f"{after_fork} is newer"):
+        plan(bucket)
+
+
+def test_a_backup_that_was_taken_during_a_gap_is_not_rolled_forward_to_the_gap(bucket):
+    shop = Shop(bucket, first=15, gap=18)
+    after_fork = shop.back_up(19, holds=15)
+    with pytest.raises(Refused, match="has a gap"):
+        plan(bucket, after_fork, until_gtid=next(iter(GtidSet.parse(f"{shop.group}:17"))))
