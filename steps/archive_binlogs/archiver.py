@@ -136,10 +136,11 @@ class Archiver:
 
     def _choose(self) -> tuple[MemberLog, MemberLog | None]:
         """Return the member to follow and the primary to compare it with. What it has purged is recorded as a gap."""
+        whole = self._monitor.whole  # of the same look as the choice: another may follow during the check
         if (member := self._best_member()) is None:
             raise Temporary(self._monitor.problem)
         try:
-            member, primary = self._guard.admit(member, self._monitor.online, self._last)
+            current, primary = self._guard.admit(member, self._monitor.online, self._last)
         except MemberDiffers as error:
             self._guard.avoid(member, self._monitor.online, error)
             raise
@@ -148,7 +149,7 @@ class Archiver:
             raise
         if lost := member.purged - self._last.known:
             self._missed_since = self._missed_since or time.monotonic()
-            if not self._monitor.whole and time.monotonic() - self._missed_since < GAP_SECONDS:
+            if not whole and time.monotonic() - self._missed_since < GAP_SECONDS:
                 raise Temporary(f"the ONLINE members have purged {lost}: waiting for the other servers")
             gap = Gap(lost, self._complete_until, member.time)
             piece = Piece(
@@ -161,7 +162,7 @@ class Archiver:
             self._last = piece
             log("binlog-gap-found", gap=str(gap), next="later moments need a new backup, which the schedule starts")
         self._missed_since = None
-        return member, primary
+        return current, primary
 
     def _follow(self, member: MemberLog, primary: MemberLog | None, should_stop: Callable[[], object]) -> None:
         """Archive what a member sends, until another one is the better source or the group has changed."""

@@ -31,11 +31,12 @@ def gtids_of(backup: Backup) -> GtidSet:
 
 def belongs_to(backup: Backup, history: History) -> bool:
     """Tell whether a backup was taken within a history, and is more than a copy of chosen tables."""
+    just_reset = history.begun_by is not None and not backup.gtid_executed
     return (
         (backup.namespace, backup.cluster) == (history.namespace, history.cluster)
         and not backup.include
         and backup.begin >= history.created
-        and history.group in backup.gtid_executed
+        and (history.group in backup.gtid_executed or just_reset)
         and (history.ended_by is None or backup.begin <= history.ended_by.after)
         and backup.name not in history.foreign_backups
     )

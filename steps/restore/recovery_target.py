@@ -5,11 +5,10 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import Any
 
-from steps.binlogs.archive import Extent, archives_of
-from steps.binlogs.documents import iso
+from steps.binlogs.archive import archives_of
 from steps.binlogs.history_choice import check_unambiguous
 from steps.binlogs.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.binlogs.values import parse_gtid, parse_gtids, parse_moment
@@ -17,12 +16,12 @@ from steps.declare import option
 from steps.dumps.catalog import find_backup, parse_time, read_catalog
 from steps.dumps.encryption import Keyring
 from steps.errors import BadParameters
-from steps.health.binlog_status import binlog_status
-from steps.kube.client import Object
+from steps.kube.client import Kube
 from steps.log import log
 from steps.parameters import Text
 from steps.restore.foreign_dumps import is_foreign
 from steps.restore.partial_backups import log_choice
+from steps.restore.source_cluster import check_not_forked, find_source, warn_if_stale
 from steps.s3.bucket import Bucket
 
 MOMENT = Text("a time such as 2026-12-18T10:00:00+09:00, or latest", "A-Za-z0-9:.+ -", 60)
@@ -83,7 +82,7 @@ def find_plan(
     cluster: str,
     namespace: str,
     target: RecoveryTarget,
-    live: Object | None = None,
+    kube: Kube | None = None,
     into: str = "",
 ) -> RecoveryPlan:
     """Plan a recovery from the backup of a name, or for ``latest`` from the best one of a cluster.
@@ -94,7 +93,7 @@ def find_plan(
         cluster: the cluster that ``latest`` refers to.
         namespace: of that cluster.
         target: where to end.
-        live: the InnoDBCluster that is named `cluster` now, if there is one.
+        kube: to look at the backup's cluster, which may have been created again or have forked.
         into: the name of the cluster to recover into.
 
     Raises:
@@ -106,16 +105,15 @@ def find_plan(
         if not is_foreign(backup):
             find_backup(bucket, backup, cluster, namespace)  # says which there are
         raise BadParameters(f"{backup} is no backup of Tiphys, so no binlog archive continues it: use backup=latest")
-    source = backups[0].cluster, backups[0].namespace
-    created = parse_time(live["metadata"]["creationTimestamp"]) if live and source == (cluster, namespace) else None
+    cluster, namespace, source = backups[0].cluster, backups[0].namespace, find_source(kube, backups[0])
+    created = parse_time(source["metadata"]["creationTimestamp"]) if source else None
     ignored = None
     if created and into == cluster and (earlier := [one for one in backups if one.begin < created]):
         # The target has the source's name. It is empty or half recovered, so its own history is not the latest.
         backups, ignored, created = earlier, created, None
     deadline = time.monotonic() + ARCHIVER_SECONDS
     while True:
-        found = archives_of(bucket, backups[0].namespace, backups[0].cluster)
-        archives = [one for one in found if not one.history.is_of_cluster(ignored)]
+        archives = [one for one in archives_of(bucket, namespace, cluster) if not one.history.is_of_cluster(ignored)]
         if backup == "latest":
             check_unambiguous(archives, backups, target.named)
         try:
@@ -125,19 +123,11 @@ def find_plan(
                 raise
             time.sleep(1)
         else:
-            log("recovery-planned", backup=plan.backup.name, transactions=len(plan.gtids), gtids=str(plan.gtids))
-            log_choice(plan.backup, catalog.of(*source))
             if target.is_latest:
-                _warn_if_stale(plan.archive.extent())
+                extent = plan.archive.extent()
+                if kube and source and not ignored:
+                    check_not_forked(kube, source, extent, backups)
+                warn_if_stale(extent)
+            log("recovery-planned", backup=plan.backup.name, transactions=len(plan.gtids), gtids=str(plan.gtids))
+            log_choice(plan.backup, catalog.of(cluster, namespace))
             return plan
-
-
-def _warn_if_stale(extent: Extent) -> None:
-    """Without a running archiver, neither later transactions nor a fork have been recorded."""
-    status = binlog_status(extent, [], datetime.now(UTC))
-    if status.problem or status.lag > status.max_lag + timedelta(seconds=ARCHIVER_SECONDS):
-        log(
-            "warning-given",
-            message=f"The binlog archive ends at {iso(extent.complete_until)}. Anything that "
-            f"{extent.archive.history.cluster} has committed or lost since then is not part of this recovery.",
-        )

@@ -2,6 +2,7 @@
 
 import json
 import os
+import uuid
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -13,6 +14,7 @@ from platform_help import eventually
 from s3_faults import ALWAYS, Fault, bucket_of, faulty_s3
 
 from steps.archive_binlogs import stream
+from steps.archive_binlogs.commits import read_commits
 from steps.archive_binlogs.history import open_history
 from steps.archive_binlogs.members import read_logs
 from steps.s3 import retry
@@ -106,6 +108,26 @@ def test_there_is_no_gap_while_a_member_that_is_away_may_have_the_rest(shop, gro
         eventually(lambda: f"purged {wanted}" in problem(shop))
         shop.addresses[f"{shop.name}-2"] = group[2].address
     assert_holds_once(shop.archive, shop.executed())
+
+
+def test_every_kind_of_transaction_has_the_same_commit_time_on_all_members(shop, group):
+    insert, before = "INSERT INTO shop.t (note) VALUES ('')", shop.executed()
+    for statements in (
+        ("CREATE TABLE shop.kinds (id INT PRIMARY KEY)", "ANALYZE TABLE shop.kinds", "DROP TABLE shop.kinds"),
+        ("CREATE USER kinds", "FLUSH PRIVILEGES", "DROP USER kinds"),
+        (f"SET gtid_next = '{uuid.uuid4()}:1'", "COMMIT"),
+        ("SET gtid_next = 'AUTOMATIC:kinds'", insert),
+        ("SET binlog_transaction_compression = ON", insert),
+        ("XA START 'x'", insert, "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'"),
+        ("SET original_commit_timestamp = 1700000000000001", insert),
+    ):
+        shop.commit(*statements)
+    comparable = shop.executed() - before
+    shop.commit("SET original_commit_timestamp = 0", insert)  # as when replicating from MySQL 5.7
+    write(shop, applied_on=group)
+    gtids = shop.executed() - before
+    times = [read_commits(one, shop.account, gtids) for one in read_logs(shop.addresses, shop.account)]
+    assert times[0] == times[1] == times[2] and set(comparable) < set(times[0])
 
 
 def test_a_member_that_lags_is_left(shop, group):

@@ -12,6 +12,8 @@ from binlog_help import Archived, purge, reset_gtids, sql
 from mysql_group import ROOT, as_new, mysql_group
 from platform_help import eventually
 
+from steps.archive_binlogs.history import open_history
+from steps.archive_binlogs.members import read_logs
 from steps.binlogs.archive import archives_of
 from steps.binlogs.plan import RecoveryTarget
 from steps.binlogs.spans import span_of
@@ -57,7 +59,8 @@ def insert(shop, number):
 
 def overtake(shop, gtids):
     """Commit transactions until the server has used all of these GTIDs again, and one more."""
-    return shop.commit(*["UPDATE shop.t SET n = n + 1"] * (len(gtids - shop.executed()) + 1))
+    shop.commit(*["UPDATE shop.t SET n = n + 1"] * (len(gtids - shop.executed()) + 1))
+    assert shop.executed().contains(gtids)
 
 
 def recovered(shop, copy, backup="latest", **target):
@@ -97,21 +100,17 @@ def restart(server, prepare):
     server.join(bootstrap=True)
 
 
+@pytest.mark.soak
 def test_a_reset_under_a_running_archiver_begins_a_history_that_needs_a_backup(shop, copy):
     first = shop.back_up()
     with shop.archiving_across_forks():
         archived = insert(shop, 1)
         eventually(lambda: shop.archive.extent().last.known.contains(archived))
         reset_gtids(shop.primary)
-        insert(shop, 2)
     new, old = histories(shop)
     fork = old.history.ended_by
     assert (new.history.parent, new.history.begun_by) == (old.history.name, fork)
     assert status(shop).needs_backup and status(shop).fork == fork
-    catalog = read_catalog(shop.bucket)
-    assert history_values(old.extent(), catalog, newest=False)["state"] == "ended"
-    text = " ".join(" ".join(history_lines(new.extent(), catalog, newest=True)).split())
-    assert "after a fork" in text and "tiphys submit backup" in text
     assert "no longer follows" in verified(shop, first, copy).problem
 
     with pytest.raises(Refused, match=r"forked.*submit backup.*set until=") as refusal:
@@ -119,11 +118,11 @@ def test_a_reset_under_a_running_archiver_begins_a_history_that_needs_a_backup(s
     advised = datetime.fromisoformat(str(refusal.value).rpartition("until=")[2].rstrip("."))
     assert recovered(shop, copy, until=advised) == [1]
 
-    shop.back_up()
-    insert(shop, 3)
+    assert backup_named(shop, shop.back_up()).gtid_executed == ""
+    insert(shop, 2)
     catch_up(shop)
     assert not status(shop).needs_backup and len(histories(shop)) == 2
-    assert recovered(shop, copy) == [1, 2, 3]
+    assert recovered(shop, copy) == [1, 2]
 
 
 def test_a_reset_while_the_archiver_is_down_is_found_after_the_numbers_have_passed(shop, copy):
@@ -142,7 +141,10 @@ def test_a_reset_while_the_archiver_is_down_is_found_after_the_numbers_have_pass
     assert "other transactions" in found.problem and found.rpo_seconds is None
 
     catch_up(shop)
-    assert len(histories(shop)) == 2 and status(shop).backup == after_fork
+    catalog, (new, old) = read_catalog(shop.bucket), (one.extent() for one in histories(shop))
+    assert status(shop).backup == after_fork and status(shop).has_forked(catalog.at)
+    assert history_values(old, catalog, newest=False)["state"] == "ended"
+    assert "after a fork" in "".join(history_lines(new, catalog, newest=True))
     assert recovered(shop, copy) == [1, 2, 3]
     (gtid,) = reused
     with pytest.raises(Refused, match=f"reused GTIDs.*{after_fork}.*{first}"):
@@ -155,11 +157,22 @@ def test_a_reset_is_found_if_nothing_was_archived_before_it(shop):
     shop.bucket.delete(f"{shop.archive.prefix}history.json")
     shop.bucket.delete(shop.archive.manifest_key(0))
     insert(shop, 1)
-    catch_up(shop)
+    logs = read_logs(shop.addresses, ROOT)
+    shop.archive = open_history(shop.bucket, shop.archive.history, logs, credentials=ROOT)
     known = shop.archive.extent().last.known
     reset_gtids(shop.primary)
     overtake(shop, known)
     catch_up(shop)
+    assert len(histories(shop)) == 2
+
+
+@pytest.mark.soak
+def test_a_reset_is_found_if_the_numbers_pass_between_two_looks_at_the_group(shop):
+    with shop.archiving_across_forks(max_lag=200):
+        eventually(lambda: "Binlog Dump GTID" in str(sql(shop.primary, "SHOW PROCESSLIST")))
+        known = shop.executed() | insert(shop, 1)
+        reset_gtids(shop.primary)
+        overtake(shop, known)
     assert len(histories(shop)) == 2
 
 

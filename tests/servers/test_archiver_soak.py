@@ -19,18 +19,22 @@ from pathlib import Path
 import pytest
 import s3_faults
 from apiserver_help import ApiServer, pod
-from backup_server import test_address
-from binlog_help import assert_holds_once, purge, sql
+from backup_server import alone, test_address
+from binlog_help import assert_holds_once, purge, reset_gtids, sql
 from mysql_group import ROOT, mysql_group
 from platform_help import eventually
 
+from steps.backup.step import back_up
 from steps.binlogs.archive import archives_of
 from steps.binlogs.piece_file import open_file
-from steps.errors import StepError
+from steps.binlogs.plan import RecoveryTarget
+from steps.dumps.server_schema import Selection
+from steps.errors import Refused, StepError
 from steps.kube.client import CLUSTER_LABEL, connect
 from steps.mysql.connection import query, session
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster, root_secret
+from steps.restore.recovery_target import find_plan
 from tiphys.local.mysql import packages
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
@@ -216,3 +220,33 @@ def test_an_evicted_archiver_asks_for_a_retry(make_world):
     assert world.step.wait(120) == 75, world.log()
     world.start_step()
     world.assert_complete()
+
+
+def test_a_fork_stops_a_recovery_to_the_latest_state_until_step_and_backup_have_caught_up(make_world):
+    def plan():
+        return find_plan(world.bucket, "latest", "demo", "tiphys", RecoveryTarget(), world.kube, "copy")
+
+    def back_up_demo():
+        selection = Selection(exclude_users=(ROOT.user,))
+        return back_up(alone(primary.address), ROOT, world.bucket, "tiphys", selection, parallel=1)[0].name
+
+    world = make_world(1)
+    (primary,) = world.members
+    insert = "INSERT INTO shop.t () VALUES ()"
+    back_up_demo()
+    sql(primary, insert)
+    world.assert_complete()
+    assert len(plan().gtids) == 1
+    world.kill_step()
+    reset_gtids(primary)
+    # The account as earlier versions created it.
+    sql(primary, "REVOKE SELECT ON performance_schema.replication_group_member_stats FROM tiphys_binlogs", insert)
+    with pytest.raises(Refused, match=r"forked.*set until="):
+        plan()
+    world.start_step()
+    eventually(lambda: len(archives_of(world.bucket, "tiphys", "demo")) == 2)
+    world.archive = archives_of(world.bucket, "tiphys", "demo")[0]
+    backup = back_up_demo()
+    sql(primary, insert)
+    world.assert_complete()
+    assert (plan().backup.name, len(plan().gtids)) == (backup, 1) and world.log().count("history-forked") == 1

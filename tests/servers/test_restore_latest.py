@@ -73,7 +73,8 @@ def logged(capsys, event):
 
 def plan(bucket, backup="latest", created=None, into="copy", **target):
     live = created and {"metadata": {"creationTimestamp": created.isoformat()}}
-    return recovery_target.find_plan(bucket, backup, "shop", "tiphys", RecoveryTarget(**target), live, into)
+    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: live)
+    return recovery_target.find_plan(bucket, backup, "shop", "tiphys", RecoveryTarget(**target), kube, into)
 
 
 def resolve(bucket, backup="latest"):
@@ -137,7 +138,7 @@ def test_until_latest_is_refused_if_the_cluster_was_created_again_and_has_no_bac
             plan(bucket, backup)
     assert plan(bucket, until=day(17)).backup.name == old
     new = shop.back_up(19)
-    assert plan(bucket, created=day(18)).backup.name == new
+    assert plan(bucket).backup.name == new
 
 
 def test_a_recovery_under_the_same_name_ignores_the_history_and_backups_of_its_target(bucket):

@@ -1,0 +1,58 @@
+"""Checks that the end of an archive is the latest state of its cluster, if that cluster still exists."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+from steps.archive_binlogs.lineage import why_not_following
+from steps.archive_binlogs.members import read_logs
+from steps.binlogs.archive import Archive, Extent
+from steps.binlogs.documents import Fork, iso
+from steps.binlogs.history_choice import check_is_current
+from steps.dumps.catalog import Backup
+from steps.errors import StepError
+from steps.health.binlog_status import binlog_status
+from steps.kube.client import Kube, Object
+from steps.log import log
+from steps.mysql.connection import root_credentials
+from steps.mysql.topology import server_addresses
+
+LAG_TOLERANCE = timedelta(seconds=20)
+
+
+def find_source(kube: Kube | None, backup: Backup) -> Object | None:
+    """Return the InnoDBCluster that has the name of a backup's cluster now; None if there is none in this namespace."""
+    return kube.find("innodbclusters", backup.cluster) if kube and kube.namespace == backup.namespace else None
+
+
+def check_not_forked(kube: Kube, source: Object, extent: Extent, backups: Sequence[Backup]) -> None:
+    """Look for a fork that no archiver has recorded yet. A cluster that does not answer never prevents its recovery.
+
+    Raises:
+        Refused: the cluster no longer continues the archive.
+    """
+    history = extent.archive.history
+    try:
+        credentials = root_credentials(kube, source)
+        logs = read_logs(server_addresses(kube.servers(history.cluster)), credentials)
+        reason = why_not_following(extent, logs, credentials)
+    except StepError as error:
+        log("warning-given", message=f"The binlog archive was not compared with {history.cluster}: {error}")
+        return
+    if reason:
+        fork = Fork(after=extent.complete_until, found=datetime.now(UTC), reason=reason)
+        ended = Archive(extent.archive.bucket, replace(history, ended_by=fork))
+        check_is_current(replace(extent, archive=ended), [ended], backups, None)
+
+
+def warn_if_stale(extent: Extent) -> None:
+    """Log where an archive ends if its archiver has stopped."""
+    status = binlog_status(extent, [], datetime.now(UTC))
+    if status.problem or status.lag > status.max_lag + LAG_TOLERANCE:
+        log(
+            "warning-given",
+            message=f"The binlog archive ends at {iso(extent.complete_until)}. Anything that "
+            f"{extent.archive.history.cluster} has committed since then is not part of this recovery.",
+        )
