@@ -53,7 +53,7 @@ class ForkGuard:
         self._differing[key] = time.monotonic()
 
     def is_outdated(self, online: Sequence[MemberLog]) -> bool:
-        """Tell whether the membership or the primary has changed since the last check."""
+        """Return whether the membership or the primary has changed since the last check."""
         return group_view(online) not in ("", self.view)
 
     def admit(self, member: MemberLog, online: Sequence[MemberLog], last: Piece) -> tuple[MemberLog, MemberLog | None]:

@@ -113,7 +113,7 @@ def _times_after_fork(extent: Extent, logs: Sequence[MemberLog], credentials: Cr
 
 
 def _is(archive: Archive, history: History) -> bool:
-    """Tell whether an archive is a cluster's first history, or one of its successors."""
+    """Return whether an archive is a cluster's first history, or one of its successors."""
     other = archive.history
     return other.id == history.id or (other.group, other.cluster_created) == (history.group, history.created)
 
@@ -137,7 +137,7 @@ def _successor(ended: History, fork: Fork, administrator: str) -> History:
 def _can_continue(
     backup: Backup, history: History, member: MemberLog, logs: Sequence[MemberLog], credentials: Credentials | None
 ) -> bool:
-    """Tell whether the members have what follows a backup. After a fork, that needs proof from the binary log."""
+    """Return whether the members have what follows a backup. After a fork, that needs proof from the binary log."""
     held = gtids_of(backup)
     if not any(held.contains(one.purged) for one in logs):
         return False

@@ -113,7 +113,7 @@ class History:
         return f"{self.namespace}/{self.cluster}/{self.id}"
 
     def is_of_cluster(self, created: datetime | None) -> bool:
-        """Tell whether it belongs to the cluster that was created at this time, and not to another of that name."""
+        """Return whether it belongs to the cluster that was created at this time, and not to another of that name."""
         return (self.cluster_created or self.created) == created
 
     def document(self) -> Document:

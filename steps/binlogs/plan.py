@@ -159,7 +159,7 @@ def plan_recovery(
 
 
 def holds_more(backup: Backup, other: Backup) -> bool:
-    """Tell whether a backup leaves out less than another, judging by their patterns."""
+    """Return whether a backup leaves out less than another, judging by their patterns."""
     if backup.include or other.include:
         return not backup.selection
     return set(backup.exclude) < set(other.exclude)

@@ -30,7 +30,7 @@ def gtids_of(backup: Backup) -> GtidSet:
 
 
 def belongs_to(backup: Backup, history: History) -> bool:
-    """Tell whether a backup was taken within a history, and is more than a copy of chosen tables."""
+    """Return whether a backup was taken within a history, and is more than a copy of chosen tables."""
     just_reset = history.begun_by is not None and not backup.gtid_executed
     return (
         (backup.namespace, backup.cluster) == (history.namespace, history.cluster)
@@ -43,7 +43,7 @@ def belongs_to(backup: Backup, history: History) -> bool:
 
 
 def is_confirmed(backup: Backup, extent: Extent, gap: Gap | None = None) -> bool:
-    """Tell whether the archive still followed the cluster when a backup was taken, up to its end or up to `gap`.
+    """Return whether the archive still followed the cluster when a backup was taken, up to its end or up to `gap`.
 
     Otherwise the backup may have been taken after a fork, and no transaction may be replayed on top of it.
     """

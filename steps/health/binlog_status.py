@@ -54,7 +54,7 @@ class BinlogStatus:
         return not self.backup or bool(self.open_gaps)
 
     def has_forked(self, now: datetime) -> bool:
-        """Tell whether there was a fork recently, or one without a backup after it."""
+        """Return whether there was a fork recently, or one without a backup after it."""
         return self.fork is not None and (not self.backup or now - self.fork.found < FORK_REPORTED)
 
 
