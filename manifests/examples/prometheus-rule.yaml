@@ -65,6 +65,14 @@ spec:
           for: "0m"
           labels:
             severity: critical
+        - alert: TiphysBinlogFork
+          annotations:
+            description: '`tiphys binlogs status` shows the fork. Check whether data was lost, and that the new backup succeeds.'
+            summary: The history of {{ $value }} clusters in {{ $labels.cluster_namespace }} has forked.
+          expr: max by (cluster_namespace) (argo_workflows_tiphys_binlog_forks) > 0
+          for: "0m"
+          labels:
+            severity: critical
         - alert: TiphysBinlogArchiveWithoutBackup
           annotations:
             description: Look at the last runs of `backup`.

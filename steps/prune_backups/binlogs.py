@@ -110,7 +110,7 @@ class _Pruner:
         extent = archive.extent()
         needed = dict(_first_needed_pieces(extent, needs))
         if not needed:
-            if archive.history.created != created and self._is_silent(extent):
+            if (archive.history.ended_by or not archive.history.is_of_cluster(created)) and self._is_silent(extent):
                 self._remove_all()
                 return
             needed = {"it continues no backup, so only its last day stays": _piece_at(extent, self._stale_before)}

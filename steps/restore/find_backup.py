@@ -83,7 +83,7 @@ def find_backup(
     replayed = 0
     try:
         if moment:
-            recovery = find_plan(bucket, backup, from_cluster or cluster, namespace, moment)
+            recovery = find_plan(bucket, backup, from_cluster or cluster, namespace, moment, kube, cluster)
             backup, replayed = recovery.backup.name, len(recovery.gtids)
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables

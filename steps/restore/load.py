@@ -72,6 +72,11 @@ class RestoreOutputs:
         is_global=True,
         default="",
     )
+    left_out: str = parameter(
+        "The include and exclude patterns that the backup was made with; empty if it is complete.",
+        is_global=True,
+        default="",
+    )
 
 
 def restore_from(

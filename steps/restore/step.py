@@ -109,10 +109,10 @@ def restore(
     if moment:
         if backup == "latest":
             backup = begun_backup(_primary(kube, cluster)) or backup
-        plan = find_plan(bucket, backup, from_cluster or cluster, namespace, moment)
+        plan = find_plan(bucket, backup, from_cluster or cluster, namespace, moment, kube, cluster)
         work = partial(recover, plan=plan, workflow=workflow, invisible_key=invisible_key, parallel=parallel)
         with fail_on_sigterm(), read_lease(bucket, plan.backup.name, workflow):
-            done = _on_primary(kube, cluster, work, is_alone)
+            done = replaced(_on_primary(kube, cluster, work, is_alone), left_out=plan.backup.selection)
         in_group_or_not = tuple(server_addresses(kube.servers(cluster)).values())
         remove_channels(replaced(_primary(kube, cluster), others=in_group_or_not))
     else:
@@ -136,6 +136,7 @@ def restore(
         # Nothing of ours removes what lies elsewhere, and other folders get no marks.
         with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():
             done = _on_primary(kube, cluster, work, is_alone, foreign=not found.ours)
+        done = replaced(done, left_out=found.left_out)
     if create and done.members_online < grow_to:
         began = time.monotonic()
         online = grow(kube, cluster, _primary(kube, cluster), grow_to, done.seconds)

@@ -11,6 +11,7 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
+from steps.archive_binlogs.lineage import why_not_following
 from steps.archive_binlogs.members import read_logs
 from steps.archive_binlogs.stream import follow
 from steps.binlogs.archive import Extent, archives_of
@@ -92,6 +93,8 @@ def check_archive(bucket: Bucket, backup: Backup, scratch: Target, live: LiveClu
 
 
 def _check_history(extent: Extent, backup: Backup, scratch: Target, live: LiveCluster) -> ReplayResult:
+    if fork := extent.archive.history.ended_by:
+        return _forked(f"its history forked {fork}")
     span = span_of(backup, extent)
     if span is None:
         return _behind_backup(extent, backup)
@@ -101,8 +104,10 @@ def _check_history(extent: Extent, backup: Backup, scratch: Target, live: LiveCl
             "archived. Later moments need a newer backup."
         )
     found = _measure_rpo(extent, live)  # first: what is committed during the replay is no loss
+    if found.problem:
+        return found
     started, keyring = time.monotonic(), Keyring.read(os.environ)
-    plan = plan_recovery(extent.archive.bucket, [backup], RecoveryTarget(), keyring)
+    plan = plan_recovery(extent.archive.bucket, [backup], RecoveryTarget(), keyring, [extent.archive])
     notes = _apply(plan, scratch, keyring)
     if extent.status and extent.status.problem:
         notes.append(f"The archiver reports: {extent.status.problem.rstrip('.')}.")
@@ -113,6 +118,12 @@ def _check_history(extent: Extent, backup: Backup, scratch: Target, live: LiveCl
         last_committed=iso(plan.last.time) if plan.last else "",
         seconds=round(time.monotonic() - started, 3),
         notes=(*found.notes, *notes),
+    )
+
+
+def _forked(reason: str) -> ReplayResult:
+    return ReplayResult(
+        problem=f"The binlog archive of this backup no longer follows the cluster: {reason}. Verify a newer backup."
     )
 
 
@@ -131,9 +142,11 @@ def _measure_rpo(extent: Extent, live: LiveCluster) -> ReplayResult:
         logs = [one for one in read_logs(addresses, credentials) if one.group == extent.archive.history.group]
         if not any(one.online for one in logs):
             raise Temporary("no member of the cluster that wrote it is ONLINE")
+        if reason := why_not_following(extent, logs, credentials):
+            return _forked(reason)
     except StepError as error:
         return ReplayResult(notes=(f"The archive was not compared with the live cluster: {str(error).rstrip('.')}.",))
-    member = max(logs, key=lambda one: (one.online, len(one.executed), one.primary))
+    member = max(logs, key=lambda one: (one.primary, one.online, len(one.executed)))
     missing = member.executed - extent.last.known
     if not missing:
         return ReplayResult(rpo_seconds=0.0)

@@ -82,7 +82,7 @@ def test_it_waits_for_its_cluster_and_has_the_bucket() -> None:
     published = {o["globalName"] for o in template["outputs"]["parameters"]}
     assert published == {
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
-        *("verdict", "missing-objects", "members-online"),
+        *("verdict", "missing-objects", "members-online", "left-out"),
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
     }
     assert not_honoured({"restore.yaml": built()}) == []

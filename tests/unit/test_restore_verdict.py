@@ -21,7 +21,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
     def session(self: Any) -> Any:
         yield None
 
-    resolved = SimpleNamespace(source=None, name="b", ours=False, schemas=[], tables=[])
+    resolved = SimpleNamespace(source=None, name="b", ours=False, schemas=[], tables=[], left_out="")
     for name, value in {
         "client.connect": SimpleNamespace(cluster=lambda name: {}),
         "Bucket.from_environment": None,

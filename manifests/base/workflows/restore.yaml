@@ -63,7 +63,7 @@ spec:
         description: Number of connections that load rows.
         value: "4"
       - name: until
-        description: 'Point in time: replay the binlog archive up to this time, with its zone (2026-12-18T10:00:00+09:00), or latest: to its end. backup=latest then means the newest backup before that.'
+        description: 'Point in time: replay the binlog archive up to this time, with its zone (2026-12-18T10:00:00+09:00), or latest: to its end. backup=latest then means the newest backup before that, or a more complete one that is up to a week older.'
         value: ''
       - name: until-gtid
         description: 'Point in time: replay the binlog archive, and stop just after this transaction.'
@@ -703,6 +703,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/disabled-events
+          - name: left-out
+            description: The include and exclude patterns that the backup was made with; empty if it is complete.
+            globalName: left-out
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/left-out
       retryStrategy:
         backoff:
           duration: "2s"

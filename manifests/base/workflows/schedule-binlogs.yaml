@@ -58,6 +58,15 @@ spec:
             - key: cluster_namespace
               value: '{{workflow.namespace}}'
           when: '{{=status != '''' && (workflow.outputs?.parameters?.[''without-backup''] ?? '''') != ''''}}'
+        - name: tiphys_binlog_forks
+          gauge:
+            realtime: false
+            value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''forks''] ?? '''')}}'
+          help: Binlog archives that forked in the last hour, or have had no backup since a fork.
+          labels:
+            - key: cluster_namespace
+              value: '{{workflow.namespace}}'
+          when: '{{=status != '''' && (workflow.outputs?.parameters?.[''forks''] ?? '''') != ''''}}'
         - name: tiphys_binlog_schedule_timestamp_seconds
           gauge:
             realtime: false
@@ -225,6 +234,12 @@ spec:
               valueFrom:
                 default: ''
                 path: /tmp/outputs/without-backup
+            - name: forks
+              description: Archives whose history forked in the last hour, or has had no backup since a fork.
+              globalName: forks
+              valueFrom:
+                default: ''
+                path: /tmp/outputs/forks
     ttlStrategy:
       secondsAfterCompletion: 86400
     volumes:
