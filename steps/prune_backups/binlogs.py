@@ -112,7 +112,8 @@ class _Pruner:
         if archive.prefix != self._prefix:
             raise DamagedArchive(f"it is a copy of {archive.history.name}")
         search = PieceSearch(archive)
-        if archive.history.created != created and not any(_first_needed_pieces(search, needs)):
+        has_ended = archive.history.ended_by or not archive.history.is_of_cluster(created)
+        if has_ended and not any(_first_needed_pieces(search, needs)):
             search = PieceSearch(archive, exact=True)
             if not any(_first_needed_pieces(search, needs)) and self._is_silent(search):
                 self._remove_all(2 * (search.last_number - search.first.number + 1))

@@ -8,15 +8,20 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.binlogs.archive import archives_of
+from steps.binlogs.history_choice import check_unambiguous
 from steps.binlogs.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.declare import option
-from steps.dumps.catalog import find_backup, read_catalog
+from steps.dumps.catalog import find_backup, parse_time, read_catalog
 from steps.dumps.encryption import Keyring
 from steps.errors import BadParameters, StepError
+from steps.kube.client import Kube
 from steps.log import log
 from steps.parameters import Text
 from steps.restore.foreign_dumps import is_foreign
+from steps.restore.partial_backups import log_choice
+from steps.restore.source_cluster import check_not_forked, find_source, warn_if_stale
 from steps.s3.bucket import Bucket
 
 MOMENT = Text("a time such as 2026-12-18T10:00:00+09:00, or latest", "A-Za-z0-9:.+ -", 60)
@@ -35,7 +40,8 @@ def recovery_options(function: Callable[..., Any]) -> Callable[..., Any]:
             "--until",
             MOMENT,
             "Replay the binlog archive up to this time, with its zone (2026-12-18T10:00:00+09:00), or latest: to "
-            "its end. backup=latest then means the newest backup before that.",
+            "its end. backup=latest then means the newest backup before that, or a more complete one that is up to a "
+            "week older.",
         ),
     ):
         function = option(name, type=kind, default=None, help=text)(function)
@@ -70,8 +76,25 @@ def parse_target(
     )
 
 
-def find_plan(bucket: Bucket, backup: str, cluster: str, namespace: str, target: RecoveryTarget) -> RecoveryPlan:
+def find_plan(
+    bucket: Bucket,
+    backup: str,
+    cluster: str,
+    namespace: str,
+    target: RecoveryTarget,
+    kube: Kube | None = None,
+    into: str = "",
+) -> RecoveryPlan:
     """Plan a recovery from the backup of a name, or for ``latest`` from the best one of a cluster.
+
+    Args:
+        bucket: holds backups and archive.
+        backup: a name, or ``latest``.
+        cluster: the cluster that ``latest`` refers to.
+        namespace: of that cluster.
+        target: where to end.
+        kube: to look at the backup's cluster, which may have been created again or have forked.
+        into: the name of the cluster to recover into.
 
     Raises:
         StepError: there is no such backup, or no way from it to the target.
@@ -86,14 +109,29 @@ def find_plan(bucket: Bucket, backup: str, cluster: str, namespace: str, target:
         if not is_foreign(backup):
             find_backup(bucket, backup, cluster, namespace)  # says which there are
         raise BadParameters(f"{backup} is no backup of Tiphys, so no binlog archive continues it: use backup=latest")
+    cluster, namespace, source = backups[0].cluster, backups[0].namespace, find_source(kube, backups[0])
+    created = parse_time(source["metadata"]["creationTimestamp"]) if source else None
+    ignored = None
+    if created and into == cluster and (earlier := [one for one in backups if one.begin < created]):
+        # The target has the source's name. It is empty or half recovered, so its own history is not the latest.
+        backups, ignored, created = earlier, created, None
     deadline = time.monotonic() + ARCHIVER_SECONDS
     while True:
+        archives = [one for one in archives_of(bucket, namespace, cluster) if not one.history.is_of_cluster(ignored)]
+        if backup == "latest":
+            check_unambiguous(archives, backups, target.named)
         try:
-            plan = plan_recovery(bucket, backups, target, Keyring.read(os.environ))
+            plan = plan_recovery(bucket, backups, target, Keyring.read(os.environ), archives, created)
         except NotArchivedYet:
             if time.monotonic() > deadline:
                 raise
             time.sleep(1)
         else:
+            if target.is_latest:
+                extent = plan.archive.extent()
+                if kube and source and not ignored:
+                    check_not_forked(kube, source, extent, backups)
+                warn_if_stale(extent)
             log("recovery-planned", backup=plan.backup.name, transactions=len(plan.gtids), gtids=str(plan.gtids))
+            log_choice(plan.backup, catalog.of(cluster, namespace))
             return plan
