@@ -26,6 +26,7 @@ class RecoveryState:
         skipped: the GTID set that empty transactions stand in for.
         missing: changes of accounts that were not replayed.
         done: whether it has ended.
+        persisted: the names in `settings` that were persisted before.
     """
 
     backup: str
@@ -35,6 +36,7 @@ class RecoveryState:
     skipped: str = ""
     missing: list[str] = field(default_factory=list)
     done: bool = False
+    persisted: list[str] = field(default_factory=list)
 
     def save(self, primary: Any) -> None:
         """Write it."""

@@ -21,6 +21,7 @@ from steps.restore.load import check_empty, check_tables, is_older
 from steps.restore.recovery import begun_backup
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
+from steps.restore.stranded_servers import wait_for_servers
 from steps.s3.bucket import Bucket
 
 
@@ -70,7 +71,7 @@ def find_backup(
     servers: int = 3,
     clone: str = "auto",
 ) -> FindBackupOutputs:
-    """Find the backup, and read its description as restore does; changes nothing.
+    """Find the backup, and read its description as restore does; changes no data.
 
     A backup that is not there, not whole, encrypted with another key, or that a group does not take, ends the run
     before a cluster is made for it. So does a cluster that is there already and not empty: to deploy it anew might add
@@ -124,7 +125,11 @@ def _check_cluster_is_empty(
     kube: Kube, cluster: str, plan: RestorePlan, invisible_key: bool, *, recovery: bool
 ) -> None:
     """Refuse a cluster that has something; one without a primary is being made, which deploy-cluster waits for."""
-    credentials = root_credentials(kube, kube.cluster(cluster))
+    resource = kube.cluster(cluster)
+    credentials = root_credentials(kube, resource)
+    if recovery and (resource.get("status") or {}).get("createTime"):
+        # deploy-cluster would wait in vain for a server that restarted during an earlier run's replay.
+        wait_for_servers(kube, cluster, credentials)
     primary = read_topology(kube, cluster, credentials=credentials).primary
     if primary is not None and primary.address:
         target = Target(primary.address, credentials)

@@ -11,7 +11,7 @@ from typing import Any
 from steps.binlogs.documents import iso
 from steps.binlogs.plan import RecoveryPlan
 from steps.binlogs.recovery_state import LOCK, RecoveryState, read_recovery
-from steps.binlogs.replay import check_limits, executed, remove_channel, replay
+from steps.binlogs.replay import check_limits, executed, replay
 from steps.binlogs.spans import gtids_of
 from steps.dumps.encryption import Keyring
 from steps.dumps.layout import backup_prefix
@@ -22,6 +22,7 @@ from steps.errors import Refused, Temporary
 from steps.log import log
 from steps.mysql.connection import query
 from steps.mysql.gtid import GtidSet
+from steps.restore import temporary_settings
 from steps.restore.foreign_dumps import log_disabled_events
 from steps.restore.gtids import take_over
 from steps.restore.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
@@ -52,7 +53,7 @@ def recover(
         check_limits(connection, plan)
         if state is None or state.done:
             state = _begin(connection, source, plan, workflow, invisible_key)
-        _configure(target, {name: SETTINGS[name] for name in state.settings})
+        temporary_settings.persist(target, {name: SETTINGS[name] for name in state.settings})
         _check_progress(connection, plan, state)
         if not state.outputs:
             loaded = restore_from(
@@ -69,7 +70,7 @@ def recover(
             state.outputs = asdict(loaded)
             state.save(connection)
         outputs = _replay(connection, target, plan, state)
-        _configure(target, state.settings)
+        temporary_settings.put_back(target, state)
         state.outputs, state.workflow, state.done = asdict(outputs), workflow, True
         state.save(connection)
     log("recovery-finished", last_gtid=outputs.last_gtid, committed=outputs.last_committed, next=outputs.next_gtid)
@@ -85,7 +86,7 @@ def begun_backup(target: Target) -> str:
 
 def remove_channels(target: Target) -> None:
     """Remove the recovery's channel from servers: one that crashed as the primary starts with it again."""
-    _configure(target, {})
+    temporary_settings.persist(target, {})
 
 
 def _begin(connection: Any, source: S3Source, plan: RecoveryPlan, workflow: str, invisible_key: bool) -> RecoveryState:
@@ -100,9 +101,8 @@ def _begin(connection: Any, source: S3Source, plan: RecoveryPlan, workflow: str,
     dump = read_plan(source, [], ())
     check_tables(dump.tables, invisible_key)
     check_server(connection, dump)
-    before = {name: query(connection, f"SELECT @@global.{name}")[0][0] for name in SETTINGS}
-    settings = {name: value for name, value in before.items() if value != "DISABLED"}
-    state = RecoveryState(backup=plan.backup.name, workflow=workflow, settings=settings)
+    state = RecoveryState(backup=plan.backup.name, workflow=workflow, settings={})
+    temporary_settings.remember(connection, state, SETTINGS)
     state.save(connection)
     return state
 
@@ -124,20 +124,6 @@ def _check_progress(connection: Any, plan: RecoveryPlan, state: RecoveryState) -
     else:
         return
     raise Refused.because([f"the unfinished recovery of this cluster {done}. Run it as before, or use a new cluster"])
-
-
-def _configure(target: Target, settings: Mapping[str, str | int]) -> None:
-    """Set variables on all members, any of which may become the primary, and remove what a killed run left there."""
-    for host in (target.host, *target.others):
-        try:
-            with replace(target, host=host).session() as connection:
-                remove_channel(connection)
-                for name, value in settings.items():
-                    query(connection, f"SET GLOBAL {name} = %s", [value])
-        except Temporary as error:
-            if host == target.host:
-                raise
-            log("warning-given", message=f"{error}. Run check-cluster when it is back.")
 
 
 def _replay(connection: Any, target: Target, plan: RecoveryPlan, state: RecoveryState) -> RestoreOutputs:

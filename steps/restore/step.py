@@ -19,15 +19,16 @@ from steps.kube.client import Kube
 from steps.log import log
 from steps.mysql.connection import Credentials, query, root_credentials
 from steps.mysql.replication_wait import wait_until_applied
-from steps.mysql.topology import read_topology, server_addresses
+from steps.mysql.topology import read_topology
 from steps.restore import request
 from steps.restore.cloning import LoneServer, grow
 from steps.restore.foreign_dumps import log_disabled_events
 from steps.restore.grants import share_partial_revokes
 from steps.restore.load import RestoreOutputs, restore_from
-from steps.restore.recovery import begun_backup, recover, remove_channels
+from steps.restore.recovery import begun_backup, recover
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
+from steps.restore.stranded_servers import clean_up_servers, release_servers
 from steps.restore.unlogged import IsAlone, never_alone
 from steps.s3.bucket import Bucket
 from steps.termination import fail_on_sigterm
@@ -113,8 +114,7 @@ def restore(
         work = partial(recover, plan=plan, workflow=workflow, invisible_key=invisible_key, parallel=parallel)
         with fail_on_sigterm(), read_lease(bucket, plan.backup.name, workflow):
             done = _on_primary(kube, cluster, work, is_alone)
-        in_group_or_not = tuple(server_addresses(kube.servers(cluster)).values())
-        remove_channels(replaced(_primary(kube, cluster), others=in_group_or_not))
+        clean_up_servers(kube, cluster, _primary(kube, cluster))
     else:
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
@@ -187,12 +187,15 @@ def _on_primary(
 def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds: float = PRIMARY_SECONDS) -> str:
     """Return the address of the primary, once the majority names one and it takes writes.
 
+    Servers that an interrupted replay keeps out of their group are released meanwhile.
+
     Raises:
         Temporary: there is none after so many seconds.
     """
     until = time.monotonic() + seconds
     while True:
         topology = read_topology(kube, cluster, credentials=credentials)
+        release_servers(kube, topology, credentials)
         primary = topology.primary
         # The others name a primary that has just died for some seconds more: it must answer for itself.
         own = topology.views.get(primary.pod) if primary is not None else None

@@ -2,13 +2,16 @@
 
 import itertools
 import json
+import os
 import re
+import signal
 import threading
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 from platform_help import eventually
@@ -20,6 +23,7 @@ from steps.errors import StepError
 from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, root_credentials, session
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import BINLOGS_LABEL
+from steps.verify_backup.scratch_cluster import scratch_name
 
 TABLES = ("orders", "payments")
 
@@ -228,3 +232,84 @@ def test_a_replay_goes_on_when_its_primary_is_killed_and_that_member_comes_back(
                 assert query(connection, f"TABLE {table}") == [(2000,)] and not has_channel(connection)
     finally:
         platform.kube.delete("innodbclusters", name)
+
+
+UPDATES = 3000
+
+
+@pytest.fixture(scope="module")
+def counter(platform):
+    """A cluster of one server whose archive counts a row up, and whose event notes each server that it runs on."""
+    platform.succeeds("deploy-cluster", cluster="counter", servers=1, routers=0, mycnf="sync_binlog=0")
+    made = Shop(platform, "counter")
+    made.commit(f"INSERT INTO {made.schema}.orders VALUES (0)")
+    made.commit(f"CREATE TABLE {made.schema}.seen (server CHAR(36), id INT, PRIMARY KEY (server, id))")
+    note = f"INSERT IGNORE INTO {made.schema}.seen SELECT @@server_uuid, id FROM {made.schema}.orders"
+    made.commit(f"CREATE EVENT {made.schema}.note ON SCHEDULE EVERY 1 SECOND DO {note}")
+    made.backup = platform.succeeds("backup", cluster="counter").outputs["backup"]
+    made.archive("on")
+    with connect(platform, "counter") as connection:
+        for _ in range(UPDATES):
+            query(connection, f"UPDATE {made.schema}.orders SET id = id + 1")
+    made.wait_until_archived()
+    yield made
+    made.archive("off")
+    platform.kube.delete("innodbclusters", "counter")
+
+
+def is_step(pid, cluster):
+    with suppress(OSError):
+        words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+        return "restore" in words[:4] and any(cluster in word for word in words)
+    return False
+
+
+def crash_during_replay(counter, name, before_crash=lambda: None):
+    platform, table = counter.platform, f"{counter.schema}.orders"
+    eventually(lambda: platform.kube.find("innodbclusters", name) and topology(platform, name).primary, 300)
+    with connect(platform, name) as connection:
+        eventually(lambda: has_channel(connection), 300)
+        query(connection, f"LOCK TABLE {table} READ")
+        assert query(connection, f"TABLE {table}") < [(UPDATES,)]
+        before_crash()
+        kill_server(query(connection, "SELECT @@pid_file")[0][0])
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("step_killed", [False, True])
+def test_a_recovery_survives_a_restart_of_its_only_server_and_runs_no_event_early(platform, counter, step_killed):
+    name = f"copy-{uuid.uuid4().hex[:6]}"
+    given = {"cluster": name, "create": "true", "servers": 1, "routers": 0, "backup": counter.backup, "until": "latest"}
+    run = platform.submit("restore", **given)
+
+    def terminate():
+        (pid,) = [pid for pid in platform.leftovers() if is_step(pid, name)]
+        os.kill(pid, signal.SIGSTOP)  # At SIGTERM, it would remove the channel.
+        platform.kube.patch("workflows", run, {"spec": {"shutdown": "Terminate"}})
+        os.kill(pid, signal.SIGKILL)
+        assert platform.ended(run).phase == "Failed"
+
+    try:
+        crash_during_replay(counter, name, terminate if step_killed else lambda: None)
+        if step_killed:
+            eventually(
+                lambda: any(f"{name}-0 has asynchronous" in one["message"] for one in platform.kube.all("events"))
+            )
+            run = platform.submit("restore", **given)
+        done = platform.ended(run, 600)
+        assert done.phase == "Succeeded" and "recovery-channel-removed" in platform.logs(done), platform.logs(done)
+        with connect(platform, name) as connection:
+            seen = f"SELECT id FROM {counter.schema}.seen WHERE server = @@server_uuid"
+            assert eventually(lambda: query(connection, seen)) == [(UPDATES,)]
+            persisted = dict(query(connection, "TABLE performance_schema.persisted_variables"))
+            assert "event_scheduler" not in persisted and not has_channel(connection)
+    finally:
+        platform.kube.delete("innodbclusters", name)
+
+
+@pytest.mark.soak
+def test_a_verification_survives_a_restart_of_its_scratch_server(platform, counter):
+    run = platform.submit("verify-backup", cluster="counter", backup=counter.backup)
+    crash_during_replay(counter, scratch_name("counter", run))
+    done = platform.ended(run, 600)
+    assert done.outputs["verdict"] == "PASS" and "recovery-channel-removed" in platform.logs(done), platform.logs(done)

@@ -16,6 +16,7 @@ from tiphys.local.api.secrets import decode_secret
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import Account, account
 from tiphys.local.innodbcluster.sql import SqlError
+from tiphys.local.operator.channels import ChannelRefusals
 from tiphys.local.operator.group import GroupError
 from tiphys.local.operator.group_monitor import GroupMonitor
 from tiphys.local.operator.registration import Registrations
@@ -59,6 +60,7 @@ class ClusterContext:
         reporter: writes events, labels and status.
         registrations: the members that the metadata does not name yet.
         rejoins: the members that could not join.
+        channels: the members that were refused for a replication channel.
     """
 
     def __init__(self, shared: SharedContext, key: Key) -> None:
@@ -69,6 +71,7 @@ class ClusterContext:
         self.reporter = StatusReporter(shared.kube, self.monitor)
         self.registrations = Registrations(shared.pace.register_seconds)
         self.rejoins = RejoinAttempts()
+        self.channels = ChannelRefusals()
         self._secrets: dict[str, dict[str, str]] = {}
 
     def pods(self, component: str) -> list[dict[str, Any]]:

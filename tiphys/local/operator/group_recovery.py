@@ -69,10 +69,13 @@ class GroupRecovery:
             return  # a task from before the outage is still running
         member = decision.member
         assert member.view is not None
+        pod = next(pod for pod in pods if pod["metadata"]["uid"] == member.uid)
+        if refusal := context.channels.reason(member, pod):
+            await context.reporter.record_event(cluster, "CannotReboot", refusal, "Warning")
+            return
         await self._save_intent(spec, reboot.BootstrapIntent(member.uid, member.view.uuid), meta["resourceVersion"])
         reason, verb = ("Rebooting", "Restoring OFFLINE") if created else ("CreateCluster", "Creating")
         await context.reporter.record_event(cluster, reason, f"{verb} cluster at {member.name}")
-        pod = next(pod for pod in pods if pod["metadata"]["uid"] == member.uid)
         await add_finalizer(context.kube, "pods", pod, names.FINALIZER_MEMBER)
         context.monitor.reset()
         admin, recovery = await context.admin_account(), await context.recovery_account()

@@ -49,6 +49,7 @@ class View:
         seeds: where it looks for its group then (@@group_replication_group_seeds).
         metadata: its copy of the metadata; None where there is none.
         check_ins: when each Router (by number) last wrote that it is there, seconds since the epoch.
+        channels: its replication channels, other than those of group replication.
     """
 
     uuid: str
@@ -62,6 +63,7 @@ class View:
     seeds: str = ""
     metadata: ClusterMetadata | None = None
     check_ins: Mapping[int, float] = field(default_factory=dict)
+    channels: tuple[str, ...] = ()
 
     @property
     def own(self) -> Peer | None:

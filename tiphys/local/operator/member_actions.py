@@ -55,6 +55,9 @@ class MemberActions:
             member = action.member
             pod = by_uid[member.uid]
             match action:
+                case Join() if refusal := context.channels.reason(member, pod):
+                    work = partial(context.reporter.record_event, cluster, "CannotJoin", refusal, "Warning")
+                    context.start_task("channel", work)
                 case Join():
                     must_wait = not member.guarded and member not in new
                     if not must_wait and not self._is_busy(members, diagnosis) and context.rejoins.may_begin(action):

@@ -35,6 +35,10 @@ _PEERS = """
 SELECT member_id, member_host, member_state, member_role FROM performance_schema.replication_group_members
 WHERE member_id <> ''
 """
+_CHANNELS = """
+SELECT channel_name FROM performance_schema.replication_connection_configuration
+WHERE channel_name NOT IN ('group_replication_applier', 'group_replication_recovery') AND host <> ''
+"""
 _METADATA = f"""
 SELECT 'instance', mysql_server_uuid, SUBSTRING_INDEX(address, ':', 1), instance_name, 0 FROM {SCHEMA}.instances
 UNION ALL SELECT 'router', router_id, address, router_name, COALESCE(UNIX_TIMESTAMP(last_check_in), 0)
@@ -71,6 +75,7 @@ def ask(session: Session) -> View:
         seeds=_text(seeds),
         metadata=metadata,
         check_ins=check_ins,
+        channels=tuple(_text(name) for (name,) in session.rows(_CHANNELS)),
     )
 
 

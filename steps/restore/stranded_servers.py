@@ -1,0 +1,92 @@
+"""Brings back servers that restarted during a replay, and that the operator cannot return to their group.
+
+A replication channel survives a restart. MySQL Shell neither reboots a group from a server with an unknown channel nor
+rejoins that server, even if the channel is stopped (``validate_async_channels``). Oracle's operator then waits for the
+next change of the pod (``on_pod_event`` in 9.1.0-2.2.2). So the channel is removed, and then the pod is annotated.
+"""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from steps.binlogs.recovery_state import read_recovery
+from steps.binlogs.replay import CHANNEL, has_channel, remove_channel
+from steps.errors import StepError, Temporary
+from steps.kube.client import Kube, Object
+from steps.kube.pods import name_of
+from steps.log import log
+from steps.mysql.connection import SERVER_PORT, Credentials, session
+from steps.mysql.topology import Topology, read_topology, server_addresses
+from steps.restore.rows import Target
+from steps.restore.temporary_settings import describe_undo, put_back
+
+ANNOTATION = "tiphys.dev/recovery-channel-removed"
+PENDING = "pending"
+"""The annotation's value during the removal. If the step is killed then, its next run still notifies the operator."""
+RESTART_SECONDS = 300.0
+"""How long to wait for a server that does not answer. Kubernetes delays a restart by five minutes at most."""
+
+
+def release_servers(kube: Kube, topology: Topology, credentials: Credentials) -> None:
+    """Remove the recovery's channel from the servers that answer and are not in a group, and notify the operator."""
+    outside = {pod for pod, view in topology.views.items() if not view.group}
+    for pod in kube.servers(topology.cluster) if outside else ():
+        if name_of(pod) in outside:
+            try:
+                _release(kube, pod, credentials)
+            except Temporary as error:
+                log("warning-given", message=f"{name_of(pod)} may still have the recovery's channel: {error}")
+
+
+def wait_for_servers(kube: Kube, cluster: str, credentials: Credentials, seconds: float = RESTART_SECONDS) -> Topology:
+    """Release each server as soon as it answers; return the topology once all do, or after so many seconds."""
+    deadline = time.monotonic() + seconds
+    while True:
+        topology = read_topology(kube, cluster, credentials=credentials)
+        release_servers(kube, topology, credentials)
+        if not topology.unreachable or time.monotonic() > deadline:
+            return topology
+        log("condition-unmet", goal=f"{cluster}: all servers answer", missing=", ".join(topology.unreachable))
+        time.sleep(5)
+
+
+def clean_up_servers(kube: Kube, cluster: str, primary: Target) -> None:
+    """Remove a finished recovery's channel and settings from all servers, including those that were down at its end."""
+    with primary.session() as connection:
+        state = read_recovery(connection)
+    if state is None:
+        return
+    topology = wait_for_servers(kube, cluster, primary.credentials)
+    addresses = server_addresses(kube.servers(cluster))
+    put_back(replace(primary, others=tuple(addresses[pod] for pod in topology.views if pod in addresses)), state)
+    for pod in topology.unreachable:
+        log(
+            "warning-given",
+            message=f"{pod} does not answer. When it is back, run this on it, and then add any annotation to its pod: "
+            f"{describe_undo(state)}; RESET REPLICA ALL FOR CHANNEL '{CHANNEL}'",
+        )
+
+
+def _release(kube: Kube, pod: Object, credentials: Credentials) -> None:
+    name = name_of(pod)
+    with session(server_addresses([pod])[name], SERVER_PORT, credentials, what=name) as connection:
+        if has_channel(connection):
+            _annotate(kube, name, PENDING)
+            remove_channel(connection)
+        elif (pod["metadata"].get("annotations") or {}).get(ANNOTATION) != PENDING:
+            return
+    log("recovery-channel-removed", pod=name)
+    _annotate(kube, name, datetime.now(UTC).isoformat())
+
+
+def _annotate(kube: Kube, pod: str, value: str) -> None:
+    try:
+        kube.annotate("pods", pod, {ANNOTATION: value})
+    except Temporary:
+        raise
+    except StepError as error:
+        command = f"kubectl annotate pod {pod} -n {kube.namespace} --overwrite {ANNOTATION}={value}"
+        if value != PENDING:
+            log("warning-given", message=f"{error} If {pod} does not return to its group, run: {command}")
