@@ -23,6 +23,7 @@ from steps.dumps.manifest import Manifest
 from steps.dumps.row_reader import TableSource
 from steps.dumps.scope import read_existing_objects
 from steps.dumps.server_schema import SchemaInfo, Selection, TableInfo, check_include, read_accounts, read_schemas
+from steps.dumps.source_settings import SourceSettings, read_settings
 from steps.dumps.stored_columns import read_time_zone
 from steps.errors import Temporary
 from steps.log import log, progress
@@ -52,6 +53,7 @@ class DumpOptions:
         keyring: to encrypt it with; None leaves it plain.
         pace: told of the bytes of rows, waits where they come too fast.
         histograms: of the primary: a secondary may lack them.
+        settings: the primary's; None records those of the server that is read.
     """
 
     name: str
@@ -65,6 +67,7 @@ class DumpOptions:
     keyring: Keyring | None = None
     pace: Callable[[int], None] = RateLimiter(0).acquire
     histograms: Histograms = field(default_factory=dict)
+    settings: SourceSettings | None = None
 
 
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
@@ -365,6 +368,7 @@ def _manifest(
         include=order.selection.include,
         exclude=order.selection.exclude,
         omitted=tuple(f"{schema.name}.{view}" for schema in catalog for view in schema.broken_views),
+        settings=order.settings or read_settings(moment.control),
     )
     for base in owner:
         made.chunks(base)

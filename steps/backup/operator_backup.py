@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
@@ -20,6 +20,7 @@ from steps.dumps.catalog import OPERATOR_REQUESTS
 from steps.dumps.layout import InvalidDump, backup_prefix
 from steps.dumps.manifest import MANIFEST, Manifest
 from steps.dumps.mysqlbackup import PLURAL, MySQLBackupStatus, secret_name
+from steps.dumps.source_settings import SourceSettings, read_settings
 from steps.errors import BadParameters, StepError, Temporary, TimedOut
 from steps.kube.client import CLUSTER_LABEL, Kube, Object
 from steps.kube.errors import Conflict, NotFound
@@ -42,6 +43,7 @@ class OperatorBackupRequest:
         workflow: that asks; may be empty.
         include: what `options` were made of.
         exclude: likewise.
+        source: the primary's settings.
     """
 
     name: str
@@ -51,6 +53,7 @@ class OperatorBackupRequest:
     workflow: str
     include: tuple[str, ...] = ()
     exclude: tuple[str, ...] = ()
+    source: SourceSettings = field(default_factory=SourceSettings)
 
 
 def back_up_by_operator(
@@ -83,6 +86,7 @@ def back_up_by_operator(
         raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
         rows = query(connection, "SELECT event_schema, event_name, status FROM information_schema.events")
+        source = read_settings(connection)
     events = {(str(schema), str(name)): str(status) for schema, name, status in rows}
 
     def uuid_of(pod: str) -> str:
@@ -92,7 +96,7 @@ def back_up_by_operator(
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     workflow = environment.get("TIPHYS_WORKFLOW", "")
     wanted = OperatorBackupRequest(
-        name, topology.cluster, options, credentials.user, workflow, tuple(include), tuple(exclude)
+        name, topology.cluster, options, credentials.user, workflow, tuple(include), tuple(exclude), source
     )
     made, seconds = back_up(kube, bucket, settings, wanted, uuid_of=uuid_of, events=events, parallel=parallel)
     if made.keyless:
@@ -137,7 +141,9 @@ def back_up(
     try:
         pod = operator_job.wait_for_completion(kube, bucket, name, patience).pod
         server = uuid_of(pod) if pod else ""
-        origin = Origin(wanted.cluster, kube.namespace, pod, server, events or {}, wanted.include, wanted.exclude)
+        origin = Origin(
+            wanted.cluster, kube.namespace, pod, server, events or {}, wanted.include, wanted.exclude, wanted.source
+        )
         made = _read_manifest(bucket, name) or _write_manifest(bucket, name, origin, parallel)
     except TimedOut as error:
         operator_job.delete_mysqlbackup(kube, name, patience)

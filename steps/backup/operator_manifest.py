@@ -19,6 +19,7 @@ from steps.dumps.layout import InvalidDump
 from steps.dumps.manifest import MANIFEST, File, Manifest
 from steps.dumps.metadata import RestorePlan, read_plan
 from steps.dumps.source import S3Source, Source, Stream, read_all
+from steps.dumps.source_settings import SourceSettings
 from steps.log import log, progress
 from steps.mysql.connection import quoted
 from steps.s3.bucket import Bucket
@@ -42,6 +43,7 @@ class Origin:
         events: status on the primary of each event (schema, name), such as ENABLED.
         include: schemas that were wanted only; empty for everything.
         exclude: what was left out.
+        settings: the primary's.
     """
 
     cluster: str
@@ -51,6 +53,7 @@ class Origin:
     events: Mapping[tuple[str, str], str] = field(default_factory=dict)
     include: tuple[str, ...] = ()
     exclude: tuple[str, ...] = ()
+    settings: SourceSettings = field(default_factory=SourceSettings)
 
 
 def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int = 4) -> Manifest:
@@ -102,6 +105,7 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
         program=f"tiphys {version('tiphys')}",
         include=origin.include,
         exclude=origin.exclude,
+        settings=origin.settings,
     )
     bucket.put(layout.backup_prefix(name) + MANIFEST, made.dump())
     log("dump-verified", backup=name, files=len(files), bytes=made.size, rows=made.rows)

@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Any
 
 from steps.dumps.layout import InvalidDump, chunks_by_base, dumps, is_whole, loads
+from steps.dumps.source_settings import SourceSettings
 
 MANIFEST = "tiphys.json"
 FORMAT = 2
@@ -62,6 +63,7 @@ class Manifest:
         include: patterns of what was wanted only; empty for everything.
         exclude: patterns of what was left out.
         omitted: broken views (``schema.view``), which no backup can hold.
+        settings: the server's settings that affect loading or replay; empty in older backups.
     """
 
     name: str
@@ -82,6 +84,7 @@ class Manifest:
     include: tuple[str, ...] = ()
     exclude: tuple[str, ...] = ()
     omitted: tuple[str, ...] = ()
+    settings: SourceSettings = field(default_factory=SourceSettings)
 
     @property
     def rows(self) -> int:
@@ -132,6 +135,7 @@ class Manifest:
                 "method": self.method,
                 "encryption": self.encryption,
                 "program": self.program,
+                **({"settings": self.settings.to_json()} if self.settings.variables else {}),
             }
         )
         # A line for each file, written by itself: as one document, those of 30,000 tables would take 300 MiB.
@@ -182,6 +186,7 @@ class Manifest:
                 include=tuple(str(each) for each in document.get("include") or ()),
                 exclude=tuple(str(each) for each in document.get("exclude") or ()),
                 omitted=tuple(str(each) for each in document.get("omitted") or ()),
+                settings=SourceSettings.parse(document.get("settings") or {}),
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}. Take another backup.") from error

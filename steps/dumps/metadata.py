@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from steps.dumps import layout
 from steps.dumps.chunk_index import SUFFIX, chunk_length
@@ -14,6 +14,7 @@ from steps.dumps.layout import InvalidDump
 from steps.dumps.manifest import MANIFEST, File, Manifest
 from steps.dumps.scope import Scope
 from steps.dumps.source import Source, missing_file, read_all
+from steps.dumps.source_settings import SourceSettings
 from steps.errors import BadParameters, Refused
 from steps.log import Progress
 
@@ -116,6 +117,7 @@ class RestorePlan:
         before: SQL to run first.
         after: SQL to run last.
         users: SQL of the accounts; empty where they are not loaded.
+        settings: those of the dump's server; empty if they were not recorded.
     """
 
     place: str
@@ -126,6 +128,7 @@ class RestorePlan:
     before: str
     after: str
     users: str
+    settings: SourceSettings = field(default_factory=SourceSettings)
 
     @property
     def scope(self) -> Scope:
@@ -252,6 +255,7 @@ def read_plan(
         before=reader.text_if_there(layout.INSTANCE_SQL),
         after=reader.text_if_there(layout.POST_SQL),
         users=reader.text_if_there(layout.USERS_SQL) if users and not only and not tables else "",
+        settings=reader.manifest.settings if reader.manifest else SourceSettings(),
     )
 
 

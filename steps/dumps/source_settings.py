@@ -1,0 +1,106 @@
+"""The settings, plugins and components of a backup's server that affect loading or replay.
+
+Only listed variables are recorded. All are switches, numbers or keywords, so the record cannot hold a secret.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field
+from typing import Any
+
+from steps.mysql.connection import query
+
+INITIAL = {"lower_case_table_names": "0", "innodb_page_size": "16384"}
+"""Fixed when the data directory is initialized. In these tables, the values are MySQL's defaults."""
+FULL_TEXT = {"innodb_ft_min_token_size": "3", "innodb_ft_max_token_size": "84", "ngram_token_size": "2"}
+"""Read at startup. They decide which words a FULLTEXT index holds."""
+RESULTS = {
+    "automatic_sp_privileges": "ON",
+    "default_week_format": "0",
+    "div_precision_increment": "4",
+    "innodb_default_row_format": "dynamic",
+    "innodb_file_per_table": "ON",
+    "innodb_ft_enable_stopword": "ON",
+}
+"""They change what a statement creates or computes, and the binary log does not carry them."""
+LIMITS = {
+    "innodb_strict_mode": "ON",
+    "log_bin_trust_function_creators": "OFF",
+    "max_allowed_packet": "67108864",
+    "restrict_fk_on_non_standard_key": "ON",
+}
+"""They only decide whether the server rejects a statement."""
+TRANSACTION_LIMIT = "group_replication_transaction_size_limit"
+DEFAULTS = {**INITIAL, **FULL_TEXT, **RESULTS, **LIMITS, TRANSACTION_LIMIT: "150000000", "partial_revokes": "OFF"}
+
+_PLUGINS = """
+SELECT plugin_name, plugin_type, COALESCE(plugin_library, '') FROM information_schema.plugins
+WHERE plugin_status = 'ACTIVE' AND (plugin_library IS NOT NULL OR plugin_type IN ('AUTHENTICATION', 'FTPARSER'))
+"""
+_FUNCTIONS = "SELECT udf_name FROM performance_schema.user_defined_functions WHERE udf_library IS NULL ORDER BY 1"
+
+
+@dataclass(frozen=True)
+class Plugin:
+    """An active plugin.
+
+    Attributes:
+        kind: its type in ``information_schema.plugins``, such as AUTHENTICATION.
+        library: its file; empty if it is built in.
+    """
+
+    kind: str
+    library: str
+
+
+@dataclass(frozen=True)
+class SourceSettings:
+    """What a server had. All is empty for a backup without the record.
+
+    Attributes:
+        variables: global values, by name.
+        plugins: those from libraries, and the built-in ones for authentication and full-text parsing.
+        components: their URNs.
+        privileges: all that the server knew, in upper case. Plugins and components add some.
+        functions: those that plugins and components had registered.
+    """
+
+    variables: Mapping[str, str] = field(default_factory=dict)
+    plugins: Mapping[str, Plugin] = field(default_factory=dict)
+    components: tuple[str, ...] = ()
+    privileges: tuple[str, ...] = ()
+    functions: tuple[str, ...] = ()
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the record for ``tiphys.json``."""
+        return asdict(self)
+
+    @classmethod
+    def parse(cls, record: Mapping[str, Any]) -> SourceSettings:
+        """Read the record. Variables that this version does not know are ignored.
+
+        Raises:
+            ValueError: a value is not a single word; it would be written to an option file.
+        """
+        variables = {name: str(value) for name, value in record.get("variables", {}).items() if name in DEFAULTS}
+        if wrong := [name for name, value in variables.items() if not re.fullmatch(r"\w+", value, re.ASCII)]:
+            raise ValueError(f"invalid value of {', '.join(wrong)}")
+        plugins = {
+            name: Plugin(str(one["kind"]), str(one["library"])) for name, one in record.get("plugins", {}).items()
+        }
+        lists = (tuple(map(str, record.get(key, ()))) for key in ("components", "privileges", "functions"))
+        return cls(variables, plugins, *lists)
+
+
+def read_settings(connection: Any) -> SourceSettings:
+    """Read a server's current settings."""
+    variables = {name: value for name, value in query(connection, "SHOW GLOBAL VARIABLES") if name in DEFAULTS}
+    return SourceSettings(
+        variables,
+        {name: Plugin(kind, library) for name, kind, library in query(connection, _PLUGINS)},
+        tuple(urn for (urn,) in query(connection, "SELECT component_urn FROM mysql.component ORDER BY component_id")),
+        tuple(sorted(row[0].upper() for row in query(connection, "SHOW PRIVILEGES"))),
+        tuple(name for (name,) in query(connection, _FUNCTIONS)),
+    )
