@@ -1,0 +1,33 @@
+"""Finds XA transactions that stay prepared, for example after a point-in-time recovery."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from steps.health.finding import WARNING, Finding, first
+from steps.health.servers import Server
+from steps.mysql.connection import query
+from steps.mysql.prepared_xa import how_to_finish, read_prepared
+
+LONG_SECONDS = 60
+"""A transaction manager normally ends a prepared transaction within milliseconds."""
+_DETACHED = """
+SELECT 1 FROM information_schema.innodb_trx
+WHERE trx_mysql_thread_id = 0 AND trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL %s SECOND
+"""
+
+
+def read_long_prepared(connection: Any, seconds: int = LONG_SECONDS) -> tuple[str, ...]:
+    """Return a server's prepared XIDs if one of them is old. MySQL does not tell the age of each XID."""
+    xids = read_prepared(connection)
+    return tuple(xids) if xids and query(connection, _DETACHED, [seconds]) else ()
+
+
+def judge_prepared(servers: Sequence[Server]) -> list[Finding]:
+    """Return a warning if a server has an old prepared transaction."""
+    xids = sorted({xid for server in servers for xid in server.prepared_xa})
+    if not xids:
+        return []
+    seen = f"prepared, at least one for over {LONG_SECONDS} s: {first(xids)}"
+    return [Finding("XA transactions", WARNING, seen, "writes to their rows time out", how_to_finish(xids[:5]))]

@@ -1,0 +1,48 @@
+"""XA transactions that are prepared. Each keeps its row locks until somebody commits it or rolls it back."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steps.log import log
+from steps.mysql.connection import query
+
+
+def read_prepared(connection: Any) -> list[str]:
+    """Return the XIDs of a server's prepared transactions, written as XA COMMIT and XA ROLLBACK take them."""
+    return sorted(
+        _xid(format_id, length, bytes.fromhex(str(data).removeprefix("0x")))
+        for format_id, length, _, data in query(connection, "XA RECOVER CONVERT XID")
+    )
+
+
+def _xid(format_id: int, gtrid_length: int, data: bytes) -> str:
+    gtrid, bqual = data[:gtrid_length], data[gtrid_length:]
+    if not bqual and format_id == 1:
+        return _literal(gtrid)
+    return f"{_literal(gtrid)},{_literal(bqual)},{format_id}"
+
+
+def _literal(value: bytes) -> str:
+    is_plain = not value or value.translate(None, b"-_.:").isalnum()
+    return f"'{value.decode()}'" if is_plain else f"X'{value.hex()}'"
+
+
+def choices(xids: list[str]) -> str:
+    """Return the two statements that can end each transaction."""
+    return "; ".join(f"XA COMMIT {xid} or XA ROLLBACK {xid}" for xid in xids)
+
+
+def how_to_finish(xids: list[str]) -> str:
+    """Return advice for prepared transactions."""
+    return (
+        f"ask the transaction manager for the outcome, then run on the primary: {choices(xids)}. A rollback discards "
+        "the transaction's changes"
+    )
+
+
+def announce_prepared(connection: Any) -> str:
+    """Log a server's prepared transactions; return their `choices`, which are empty if there are none."""
+    if xids := read_prepared(connection):
+        log("xa-transactions-prepared", xids=xids, next=how_to_finish(xids))
+    return choices(xids)
