@@ -27,6 +27,8 @@ class RecoveryState:
         missing: changes of accounts that were not replayed.
         done: whether it has ended.
         persisted: the names in `settings` that were persisted before.
+        source_values: the source's values of variables that the cluster has only during the recovery.
+        disabled: the events that it disabled on request.
     """
 
     backup: str
@@ -37,6 +39,8 @@ class RecoveryState:
     missing: list[str] = field(default_factory=list)
     done: bool = False
     persisted: list[str] = field(default_factory=list)
+    source_values: dict[str, str] = field(default_factory=dict)
+    disabled: list[str] = field(default_factory=list)
 
     def save(self, primary: Any) -> None:
         """Write it."""

@@ -1,0 +1,64 @@
+"""Keeps restored events disabled. The status is part of an event, so it reaches all members and survives restarts."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Any
+
+from steps.binlogs.recovery_state import RecoveryState
+from steps.dumps.ddl_reader import statements
+from steps.dumps.metadata import RestorePlan
+from steps.log import log
+from steps.mysql.connection import query, quoted, unquoted
+from steps.restore.foreign_dumps import log_disabled_events
+from steps.restore.rows import Target
+
+_QUOTED = r"""`[^`]*`|"[^"]*"|'[^']*'"""
+_STATUS = re.compile(rf"""((?:/\*!\d+ )?CREATE (?:{_QUOTED}|[^`"'])*? ON COMPLETION (?:NOT )?PRESERVE )(\w+)""")
+"""An event as SHOW CREATE EVENT writes it, up to its status. The comment and the body come later."""
+_NAMES = re.compile(r"`(?:[^`]|``)*`")
+_EVENTS = """
+SELECT event_schema, event_name, status, definer, character_set_client, collation_connection
+FROM information_schema.events ORDER BY 1, 2
+"""
+WHY = "keep-events-disabled is set"
+
+
+def with_disabled_events(plan: RestorePlan) -> tuple[RestorePlan, list[str]]:
+    """Return a plan that creates its events disabled, and the names of those that were enabled."""
+    schemas, names = [], []
+    for schema in plan.schemas:
+        files = dict(schema.files)
+        for file, text in () if schema.partial else schema.files.items():
+            for one in statements(text):
+                if one.kind == "event" and (found := _STATUS.match(one.sql)) and found[2] == "ENABLE":
+                    files[file] = files[file].replace(found[0], f"{found[1]}DISABLE", 1)
+                    names.append(".".join(map(unquoted, _NAMES.findall(one.name))))
+        schemas.append(replace(schema, files=files))
+    if names:
+        log("events-disabled", events=names, why=WHY, next="ALTER EVENT ... ENABLE")
+    return replace(plan, schemas=tuple(schemas)), names
+
+
+def disable_events(connection: Any, target: Target, state: RecoveryState) -> None:
+    """Disable the enabled events of a recovery, whose scheduler is still off, and record their names in `state`."""
+    enabled = [row for row in query(connection, _EVENTS) if row[2] == "ENABLED"]
+    state.disabled = sorted({*state.disabled, *(f"{schema}.{name}" for schema, name, *_ in enabled)})
+    state.save(connection)
+    for schema, name, _, definer, character_set, collation in enabled:
+        # ALTER EVENT would otherwise give the event this session's account and character set.
+        user, _, host = definer.rpartition("@")
+        sql = f"ALTER DEFINER = {quoted(user)}@{quoted(host)} EVENT {quoted(schema)}.{quoted(name)} DISABLE"
+        with target.session() as session:
+            ((encoded,),) = query(session, f"SELECT HEX(CONVERT(%s USING {quoted(character_set)}))", [sql])
+            query(session, "SET character_set_client = %s, collation_connection = %s", [character_set, collation])
+            session.cmd_query(bytes.fromhex(encoded))
+    if enabled:
+        log("events-disabled", events=state.disabled, why=WHY, next="ALTER EVENT ... ENABLE")
+
+
+def list_disabled(connection: Any, state: RecoveryState) -> str:
+    """Return the events that a recovery disabled, on request or by replaying them, separated by commas."""
+    replayed = log_disabled_events(connection, why="a replica switches off the events that it creates or alters")
+    return ",".join(sorted({*state.disabled, *replayed}))
