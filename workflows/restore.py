@@ -28,7 +28,7 @@ CREATE = "{{workflow.parameters.create}} == true"
 
 
 def build() -> WorkflowTemplate:
-    """Return the template: with `create`, it reads the backup's version and deploys the cluster first."""
+    """Return the template: with `create`, it reads the backup's version and settings and deploys the cluster first."""
     with runbook(
         "restore",
         title="Restore a backup",
@@ -48,7 +48,8 @@ def build() -> WorkflowTemplate:
         restoring.name = "restore-backup"
         with Steps(name="restore"):
             call(find_backup, finding, when=CREATE)
-            found = {name: f"{{{{steps.find-backup.outputs.parameters.{name}}}}}" for name in ("version", "servers")}
+            chosen = ("version", "servers", "mycnf")
+            found = {name: f"{{{{steps.find-backup.outputs.parameters.{name}}}}}" for name in chosen}
             call(deploy_cluster, deploying, when=CREATE, values=found)
             call(restore, restoring, values={"grow-to": "{{workflow.parameters.servers}}"})
     return template

@@ -13,14 +13,16 @@ from steps.kube import client
 from steps.kube.client import Kube
 from steps.log import log
 from steps.mysql.connection import root_credentials
-from steps.mysql.innodbcluster import VERSION, release_of, version_for
+from steps.mysql.innodbcluster import SETTINGS, VERSION, release_of, version_for
 from steps.mysql.topology import read_topology
 from steps.restore import request
 from steps.restore.cloning import can_start_alone, is_worth_cloning
+from steps.restore.extensions import has_extensions
 from steps.restore.load import check_empty, check_tables, is_older
 from steps.restore.recovery import begun_backup
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
+from steps.restore.settings_plan import settings_to_deploy
 from steps.restore.stranded_servers import wait_for_servers
 from steps.s3.bucket import Bucket
 
@@ -32,6 +34,7 @@ class FindBackupOutputs:
     found: str = parameter("The backup that will be restored.")
     version: str = parameter("Version for deploy-cluster: as asked for, else that of the backup's server.")
     servers: int = parameter("Servers for deploy-cluster: one, if the others are to clone it afterwards.", default=3)
+    mycnf: str = parameter("Settings for deploy-cluster: as asked for, and those of the backup's server.", default="")
 
 
 @step("find-backup")
@@ -55,6 +58,12 @@ class FindBackupOutputs:
     default="auto",
     help="Load one server and let the others clone it, which is faster for large backups. auto: from 1 GiB of rows.",
 )
+@option(
+    "--mycnf",
+    type=SETTINGS,
+    default=None,
+    help="Server settings of a new cluster: name=value, separated by semicolons. They are added to the backup's.",
+)
 def find_backup(
     namespace: str,
     cluster: str,
@@ -70,6 +79,7 @@ def find_backup(
     skip_gtid: str | None = None,
     servers: int = 3,
     clone: str = "auto",
+    mycnf: str | None = None,
 ) -> FindBackupOutputs:
     """Find the backup, and read its description as restore does; changes no data.
 
@@ -91,7 +101,9 @@ def find_backup(
         )
         plan = read_plan(found.source, found.schemas, found.tables)
         check_tables(plan.tables, invisible_key)
-        if kube.find("innodbclusters", cluster) is not None:
+        existing = kube.find("innodbclusters", cluster)
+        mycnf = settings_to_deploy(plan, mycnf or "", existing, replay=bool(moment))
+        if existing is not None:
             _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(moment))
             chosen = version or ""  # deploy-cluster leaves it at the version that it has
         else:
@@ -106,8 +118,8 @@ def find_backup(
         chunks=len(plan.chunks),
         server_version=plan.instance.server_version,
     )
-    cloning = clone == "always" or (clone == "auto" and is_worth_cloning(plan, replayed))
-    return FindBackupOutputs(found.name, chosen, 1 if cloning and can_start_alone(kube, cluster) else servers)
+    cloning = clone == "always" or (clone == "auto" and (is_worth_cloning(plan, replayed) or has_extensions(plan)))
+    return FindBackupOutputs(found.name, chosen, 1 if cloning and can_start_alone(kube, cluster) else servers, mycnf)
 
 
 def _version(plan: RestorePlan, asked: str | None) -> str:

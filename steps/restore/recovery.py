@@ -6,6 +6,7 @@ import os
 import time
 from collections.abc import Mapping
 from dataclasses import asdict, replace
+from functools import partial
 from typing import Any
 
 from steps.binlogs.documents import iso
@@ -15,18 +16,22 @@ from steps.binlogs.replay import check_limits, executed, replay
 from steps.binlogs.spans import gtids_of
 from steps.dumps.encryption import Keyring
 from steps.dumps.layout import backup_prefix
-from steps.dumps.metadata import NEVER_RESTORED, read_plan
+from steps.dumps.metadata import NEVER_RESTORED, RestorePlan, read_plan
 from steps.dumps.scope import read_existing_objects
 from steps.dumps.source import S3Source
 from steps.errors import Refused, Temporary
 from steps.log import log
 from steps.mysql.connection import query
 from steps.mysql.gtid import GtidSet
+from steps.mysql.prepared_xa import announce_prepared
 from steps.restore import temporary_settings
-from steps.restore.foreign_dumps import log_disabled_events
+from steps.restore.disabled_events import disable_events, list_disabled
 from steps.restore.gtids import take_over
 from steps.restore.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
+from steps.restore.replay_settings import replay_relaxed, source_values
 from steps.restore.rows import Target
+from steps.restore.settings import prepare_cluster
+from steps.restore.settings_plan import with_variables
 
 SETTINGS: Mapping[str, str | int] = {"event_scheduler": "OFF", "replica_parallel_workers": 32}
 """While it lasts. What events did is in the archive, so they must not run too. Workers mostly wait for the disk and
@@ -34,9 +39,19 @@ the group, and many of them commit together."""
 
 
 def recover(
-    target: Target, plan: RecoveryPlan, *, workflow: str = "", invisible_key: bool = False, parallel: int = 4
+    target: Target,
+    plan: RecoveryPlan,
+    *,
+    workflow: str = "",
+    invisible_key: bool = False,
+    parallel: int = 4,
+    accept_missing: bool = False,
+    later_settings: Mapping[str, str] | None = None,
+    keep_events_disabled: bool = False,
 ) -> RestoreOutputs:
     """Bring an empty cluster to a plan's target, or go on with its unfinished recovery.
+
+    `later_settings` are those that the source got between the backup and the target (`live_source`).
 
     Raises:
         Refused: the cluster is not empty, cannot take the plan, or is beyond its target. Nothing was changed.
@@ -52,8 +67,14 @@ def recover(
             return RestoreOutputs(**state.outputs)
         check_limits(connection, plan)
         if state is None or state.done:
-            state = _begin(connection, source, plan, workflow, invisible_key)
-        temporary_settings.persist(target, {name: SETTINGS[name] for name in state.settings})
+            dump = with_variables(_check_cluster(connection, source, plan, invisible_key), later_settings or {})
+            prepare_cluster(target, dump, replay=True, accept_missing=accept_missing)
+            state = RecoveryState(backup=plan.backup.name, workflow=workflow, settings={})
+            state.source_values = source_values(connection, dump)
+            temporary_settings.remember(connection, state, [*SETTINGS, *state.source_values])
+            state.save(connection)
+        during = {**SETTINGS, **state.source_values}
+        temporary_settings.persist(target, {name: during[name] for name in during if name in state.settings})
         _check_progress(connection, plan, state)
         if not state.outputs:
             loaded = restore_from(
@@ -66,10 +87,14 @@ def recover(
                 invisible_key=invisible_key,
                 parallel=parallel,
                 workflow=state.workflow or LOCK,
+                accept_missing=accept_missing,
             )
             state.outputs = asdict(loaded)
             state.save(connection)
         outputs = _replay(connection, target, plan, state)
+        if keep_events_disabled:
+            disable_events(connection, target, state)
+        outputs = replace(outputs, disabled_events=list_disabled(connection, state))
         temporary_settings.put_back(target, state)
         state.outputs, state.workflow, state.done = asdict(outputs), workflow, True
         state.save(connection)
@@ -89,8 +114,8 @@ def remove_channels(target: Target) -> None:
     temporary_settings.persist(target, {})
 
 
-def _begin(connection: Any, source: S3Source, plan: RecoveryPlan, workflow: str, invisible_key: bool) -> RecoveryState:
-    """Check the cluster, and note what is going to be changed."""
+def _check_cluster(connection: Any, source: S3Source, plan: RecoveryPlan, invisible_key: bool) -> RestorePlan:
+    """Refuse a cluster that cannot begin this recovery; return the backup's description."""
     advice = "Name a new cluster and set create=true"
     if schemas := sorted(read_existing_objects(connection).schemas - set(NEVER_RESTORED)):
         raise Refused.because(
@@ -101,10 +126,7 @@ def _begin(connection: Any, source: S3Source, plan: RecoveryPlan, workflow: str,
     dump = read_plan(source, [], ())
     check_tables(dump.tables, invisible_key)
     check_server(connection, dump)
-    state = RecoveryState(backup=plan.backup.name, workflow=workflow, settings={})
-    temporary_settings.remember(connection, state, SETTINGS)
-    state.save(connection)
-    return state
+    return dump
 
 
 def _beyond_backup(connection: Any, plan: RecoveryPlan) -> GtidSet:
@@ -131,14 +153,14 @@ def _replay(connection: Any, target: Target, plan: RecoveryPlan, state: Recovery
     # Before the replay: a later run must not apply them out of order.
     state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
     state.save(connection)
-    withheld = replay(target.host, target.credentials, plan, Keyring.read(os.environ))
+    run = partial(replay, target.host, target.credentials, plan, Keyring.read(os.environ))
+    withheld = replay_relaxed(connection, target, state, run)
     lost = {f"change of account {user} ({gtid})" for gtid, users in withheld.items() for user in users}
     state.missing = sorted({*state.missing, *lost})
     state.save(connection)
     if withheld:
         log("account-changes-skipped", gtids=str(GtidSet.of(withheld)), missing=state.missing)
     take_over(target, str(plan.skipped | GtidSet.of(withheld)))
-    disabled = log_disabled_events(connection, why="a replica switches off the events that it creates or alters")
     loaded = RestoreOutputs(**state.outputs)
     missing = ", ".join(filter(None, [loaded.missing_objects, *state.missing]))
     return replace(
@@ -151,5 +173,5 @@ def _replay(connection: Any, target: Target, plan: RecoveryPlan, state: Recovery
         last_committed=iso(plan.last.time) if plan.last else "",
         next_gtid=str(plan.following.gtid) if plan.following else "",
         next_committed=iso(plan.following.time) if plan.following else "",
-        disabled_events=",".join(disabled),
+        prepared_xa=announce_prepared(connection),
     )

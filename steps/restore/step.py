@@ -24,6 +24,7 @@ from steps.restore import request
 from steps.restore.cloning import LoneServer, grow
 from steps.restore.foreign_dumps import log_disabled_events
 from steps.restore.grants import share_partial_revokes
+from steps.restore.live_source import restrictive_settings
 from steps.restore.load import RestoreOutputs, restore_from
 from steps.restore.recovery import begun_backup, recover
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
@@ -75,6 +76,12 @@ PRIMARY_SECONDS = 120.0
     default=1,
     help="With create: the servers that a cluster of one has in the end. The new ones clone the first.",
 )
+@option(
+    "--keep-events-disabled",
+    type=click.BOOL,
+    default=False,
+    help="Restore scheduled events disabled, so that none of them deletes or changes the restored rows.",
+)
 def restore(
     namespace: str,
     cluster: str,
@@ -92,6 +99,7 @@ def restore(
     before_gtid: str | None = None,
     skip_gtid: str | None = None,
     grow_to: int = 1,
+    keep_events_disabled: bool = False,
 ) -> RestoreOutputs:
     """Restore a backup from S3 into a cluster: all of it, or chosen schemas and tables.
 
@@ -111,7 +119,16 @@ def restore(
         if backup == "latest":
             backup = begun_backup(_primary(kube, cluster)) or backup
         plan = find_plan(bucket, backup, from_cluster or cluster, namespace, moment)
-        work = partial(recover, plan=plan, workflow=workflow, invisible_key=invisible_key, parallel=parallel)
+        work = partial(
+            recover,
+            plan=plan,
+            workflow=workflow,
+            invisible_key=invisible_key,
+            parallel=parallel,
+            accept_missing=accept_missing,
+            later_settings=restrictive_settings(kube, plan),
+            keep_events_disabled=keep_events_disabled,
+        )
         with fail_on_sigterm(), read_lease(bucket, plan.backup.name, workflow):
             done = _on_primary(kube, cluster, work, is_alone)
         clean_up_servers(kube, cluster, _primary(kube, cluster))
@@ -132,6 +149,7 @@ def restore(
             parallel=parallel,
             workflow=workflow,
             accept_missing=accept_missing,
+            keep_events_disabled=keep_events_disabled,
         )
         # Nothing of ours removes what lies elsewhere, and other folders get no marks.
         with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():

@@ -60,7 +60,8 @@ def clean_up_servers(kube: Kube, cluster: str, primary: Target) -> None:
         return
     topology = wait_for_servers(kube, cluster, primary.credentials)
     addresses = server_addresses(kube.servers(cluster))
-    put_back(replace(primary, others=tuple(addresses[pod] for pod in topology.views if pod in addresses)), state)
+    others = {address for pod, address in addresses.items() if pod in topology.views} - {primary.host}
+    put_back(replace(primary, others=tuple(others)), state)
     for pod in topology.unreachable:
         log(
             "warning-given",

@@ -5,16 +5,22 @@ They are persisted, because a server that restarts would otherwise run events be
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeVar
 
 from steps.binlogs.recovery_state import RecoveryState
-from steps.binlogs.replay import remove_channel
+from steps.binlogs.replay import executed, remove_channel
 from steps.errors import Temporary
 from steps.log import log
 from steps.mysql.connection import query
+from steps.mysql.topology import query_view
 from steps.restore.rows import Target
+
+T = TypeVar("T")
+
+APPLY_SECONDS = 600
+"""How long a member may take to catch up before its settings are put back."""
 
 
 def remember(connection: Any, state: RecoveryState, names: Iterable[str]) -> None:
@@ -23,18 +29,75 @@ def remember(connection: Any, state: RecoveryState, names: Iterable[str]) -> Non
     persisted = dict(query(connection, "SELECT variable_name, 1 FROM performance_schema.persisted_variables"))
     for name in names:
         if name not in state.settings and (value := current.get(name, "DISABLED")) != "DISABLED":
-            state.settings[name] = int(value) if value.isdecimal() else value
+            state.settings[name] = typed(value)
             state.persisted += [name] if name in persisted else []
+
+
+def forget(state: RecoveryState, names: Collection[str]) -> None:
+    """Remove variables from the state after they were put back."""
+    state.settings = {name: value for name, value in state.settings.items() if name not in names}
+    state.persisted = [name for name in state.persisted if name not in names]
+
+
+def typed(value: str | int) -> str | int:
+    """Return a variable's value as SET takes it: a numeric variable refuses a string."""
+    return int(value) if str(value).isdecimal() else value
 
 
 def persist(target: Target, settings: Mapping[str, str | int]) -> None:
     """Set variables on all members, any of which may become the primary, and remove a channel that was left there."""
-    _on_members(target, [(f"SET PERSIST {name} = %s", [value]) for name, value in settings.items()])
+
+    def set_all(connection: Any) -> None:
+        remove_channel(connection)
+        for name, value in settings.items():
+            query(connection, f"SET PERSIST {name} = %s", [typed(value)])
+
+    on_members(target, set_all)
 
 
-def put_back(target: Target, state: RecoveryState) -> None:
-    """Give the variables their earlier values on all members."""
-    _on_members(target, list(_undo(state)))
+def put_back(target: Target, state: RecoveryState) -> bool:
+    """Give the variables their earlier values on all members; return whether that reached each of them.
+
+    A member first applies what the primary has committed, because it may need the relaxed settings for that.
+    """
+    with target.session() as primary:
+        gtids = str(executed(primary))
+
+    def undo(connection: Any) -> bool:
+        remove_channel(connection)
+        if not _catches_up(connection, gtids):
+            ((member,),) = query(connection, "SELECT COALESCE(@@report_host, @@hostname)")
+            log("warning-given", message=f"{member} lags. When it has caught up, run there: {describe_undo(state)}")
+            return False
+        for sql, values in _undo(state):
+            query(connection, sql, values)
+        return True
+
+    return sum(on_members(target, undo)) > len(target.others)
+
+
+def _catches_up(connection: Any, gtids: str) -> bool:
+    """Wait until a member has applied these transactions; give up at once if it has failed."""
+    for _ in range(APPLY_SECONDS):
+        if not query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1)", [gtids])[0][0]:
+            return True
+        if any(member.state == "ERROR" for member in query_view(connection).members):
+            break
+    return False
+
+
+def on_members(target: Target, work: Callable[[Any], T]) -> list[T]:
+    """Call `work` with a connection to each member, the primary last. A secondary that does not answer is skipped."""
+    results = []
+    for host in (*target.others, target.host):
+        try:
+            with replace(target, host=host).session() as connection:
+                results.append(work(connection))
+        except Temporary as error:
+            if host == target.host:
+                raise
+            log("warning-given", message=f"{error}. Run check-cluster when it is back.")
+    return results
 
 
 def _undo(state: RecoveryState) -> Iterator[tuple[str, list[str | int]]]:
@@ -44,19 +107,6 @@ def _undo(state: RecoveryState) -> Iterator[tuple[str, list[str | int]]]:
         else:
             yield f"SET GLOBAL {name} = %s", [value]
             yield f"RESET PERSIST IF EXISTS {name}", []
-
-
-def _on_members(target: Target, statements: list[tuple[str, list[str | int]]]) -> None:
-    for host in (target.host, *target.others):
-        try:
-            with replace(target, host=host).session() as connection:
-                remove_channel(connection)
-                for sql, values in statements:
-                    query(connection, sql, values)
-        except Temporary as error:
-            if host == target.host:
-                raise
-            log("warning-given", message=f"{error}. Run check-cluster when it is back.")
 
 
 def describe_undo(state: RecoveryState) -> str:

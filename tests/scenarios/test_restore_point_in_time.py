@@ -313,3 +313,40 @@ def test_a_verification_survives_a_restart_of_its_scratch_server(platform, count
     crash_during_replay(counter, scratch_name("counter", run))
     done = platform.ended(run, 600)
     assert done.outputs["verdict"] == "PASS" and "recovery-channel-removed" in platform.logs(done), platform.logs(done)
+
+
+@pytest.mark.soak
+def test_a_new_cluster_gets_the_sources_settings_plugins_and_prepared_transactions_on_all_members(platform):
+    mycnf = "lower_case_table_names=1;innodb_strict_mode=OFF"
+    platform.succeeds("deploy-cluster", cluster="lower", servers=1, routers=0, mycnf=mycnf)
+    shop, name = Shop(platform, "lower"), f"copy-{uuid.uuid4().hex[:6]}"
+    given = {"cluster": name, "create": "true", "servers": 2, "routers": 0, "until": "latest"}
+    try:
+        shop.commit("INSTALL PLUGIN mysql_no_login SONAME 'mysql_no_login.so'")
+        shop.commit("CREATE USER owner IDENTIFIED WITH mysql_no_login")
+        shop.commit(f"CREATE EVENT {shop.schema}.tidy ON SCHEDULE EVERY 1 DAY DO DO 0")
+        given["backup"] = platform.succeeds("backup", cluster="lower").outputs["backup"]
+        shop.archive("on")
+        with connect(platform, "lower") as connection:
+            query(connection, f"ALTER TABLE {shop.schema.upper()}.ORDERS ADD note TEXT")
+            for statement in ("XA START 'x'", f"INSERT INTO {shop.schema}.orders VALUES (1, '')", "XA END 'x'"):
+                query(connection, statement)
+            query(connection, "XA PREPARE 'x'")
+        shop.wait_until_archived()
+        refused = platform.run("restore", mycnf="lower_case_table_names=0", **given)
+        assert "lower_case_table_names=1" in platform.logs(refused) and not platform.kube.find("innodbclusters", name)
+        done = platform.succeeds("restore", keep_events_disabled="true", **given)
+        assert done.outputs["disabled-events"] == f"{shop.schema}.tidy"
+        with connect(platform, name) as connection:
+            query(connection, done.outputs["prepared-xa"].partition(" or ")[0])
+        for member in topology(platform, name).members:
+            with connect(platform, name, member.address) as connection:
+                assert eventually(lambda: query(connection, f"TABLE {shop.schema}.Orders")) == [(1, "")]
+                assert query(connection, "SELECT @@lower_case_table_names, @@innodb_strict_mode") == [(1, 0)]
+                assert query(connection, "SELECT 1 FROM information_schema.plugins WHERE plugin_name LIKE '%no_login'")
+                assert query(connection, "SELECT status FROM information_schema.events") == [("DISABLED",)]
+    finally:
+        shop.archive("off")
+        for cluster in ("lower", name):
+            if platform.kube.find("innodbclusters", cluster):
+                platform.kube.delete("innodbclusters", cluster)

@@ -59,6 +59,7 @@ def test_a_new_cluster_has_the_version_that_was_found_for_it() -> None:
     )
     assert finding["version"] == "{{workflow.parameters.version}}"
     assert deploying["version"] == "{{steps.find-backup.outputs.parameters.version}}"
+    assert deploying["mycnf"] == "{{steps.find-backup.outputs.parameters.mycnf}}"
 
 
 @pytest.mark.parametrize("value", ["--backup=../x", "--backup=A", "--schemas=a;b", "--tables=a`.b", "--parallel=0"])
@@ -84,6 +85,7 @@ def test_it_waits_for_its_cluster_and_has_the_bucket() -> None:
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
         *("verdict", "missing-objects", "members-online"),
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
+        "prepared-xa",
     }
     assert not_honoured({"restore.yaml": built()}) == []
 

@@ -79,7 +79,7 @@ def stateful_set(spec: ClusterSpec, pre_stop_seconds: int) -> Object:
         "image": f"{names.SERVER_IMAGE}:{spec.version}",
         "args": ["mysqld"],
         "env": [{"name": "MYSQL_INITIALIZE_ONLY", "value": "1"}],
-        "volumeMounts": _volume_mounts(("datadir", "/var/lib/mysql")),
+        "volumeMounts": _volume_mounts(("datadir", "/var/lib/mysql"), ("initconfdir", "/etc/my.cnf.d")),
     }
     pod: dict[str, Any] = {
         "metadata": {"labels": server_labels(spec)},

@@ -1,0 +1,37 @@
+"""Asks the source cluster, if it still runs, about settings that have reduced its accounts' privileges."""
+
+from __future__ import annotations
+
+from steps.binlogs.plan import RecoveryPlan
+from steps.errors import StepError
+from steps.kube.client import Kube
+from steps.log import log
+from steps.mysql.connection import query, root_credentials
+from steps.mysql.primary import primary_session
+
+RESTRICTIVE = {"partial_revokes": "ON", "automatic_sp_privileges": "OFF"}
+"""With the other value, a statement can succeed and leave an account with more privileges than at the source."""
+_SET_TIME = """
+SELECT variable_value, UNIX_TIMESTAMP(set_time) FROM performance_schema.global_variables
+JOIN performance_schema.variables_info USING (variable_name) WHERE variable_name = %s
+"""
+
+
+def restrictive_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, str]:
+    """Return those of `RESTRICTIVE` that the source has now, unless it got them after the recovery's target."""
+    cluster = plan.backup.cluster
+    if plan.last is None or plan.backup.namespace != kube.namespace:
+        return {}
+    try:
+        if (resource := kube.find("innodbclusters", cluster)) is None:
+            return {}
+        with primary_session(kube, cluster, root_credentials(kube, resource)) as connection:
+            current = {name: query(connection, _SET_TIME, [name])[0] for name in RESTRICTIVE}
+    except StepError as error:
+        log("warning-given", message=f"Settings that {cluster} changed after the backup are not known: {error}")
+        return {}
+    return {
+        name: value
+        for name, (value, set_time) in current.items()
+        if value == RESTRICTIVE[name] and float(set_time or 0) <= plan.last.time.timestamp()
+    }

@@ -1,0 +1,111 @@
+"""Replays with relaxed settings: the source may have changed them after the backup, which no binary log shows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any, TypeVar
+
+from steps.binlogs.recovery_state import RecoveryState
+from steps.dumps.metadata import RestorePlan
+from steps.dumps.source_settings import RESULTS, read_settings
+from steps.errors import StepError, Temporary
+from steps.log import log
+from steps.mysql.connection import query, refuses_statement
+from steps.mysql.partial_revokes import is_enabled
+from steps.mysql.prepared_xa import announce_prepared
+from steps.restore import temporary_settings
+from steps.restore.grants import allow_partial_revokes
+from steps.restore.rows import Target
+from steps.restore.settings import STRICT_MODE_FIX, has_strict_secondary
+from steps.restore.settings_plan import differences
+
+T = TypeVar("T")
+
+_NO_SUCH_GRANT = 1141
+_STRICT_MODE_ERRORS = (1031, 1118, 1478)
+"""Table options that InnoDB does not support, and rows that may be too large."""
+
+
+def source_values(connection: Any, plan: RestorePlan) -> dict[str, str]:
+    """Return the source's values of the variables that change a statement's result, if the server has others."""
+    return differences(plan.settings.variables, read_settings(connection).variables, RESULTS)
+
+
+def relaxed_values(target: Target) -> dict[str, str]:
+    """Return the settings under which a group rejects the fewest statements, as far as its secondaries can follow."""
+    strict_mode = "ON" if has_strict_secondary(target) else "OFF"
+    return {"log_bin_trust_function_creators": "ON", "innodb_strict_mode": strict_mode}
+
+
+def replay_on_scratch(target: Target, replay: Callable[[], T]) -> T:
+    """Call `replay` with relaxed settings on a cluster that will be deleted, so that nothing is put back."""
+    temporary_settings.persist(target, relaxed_values(target))
+    return with_partial_revokes(target, replay)
+
+
+def replay_relaxed(connection: Any, target: Target, state: RecoveryState, replay: Callable[[], T]) -> T:
+    """Call `replay` with relaxed settings, which `state` records. If it fails for good, they are put back at once."""
+    relaxed = relaxed_values(target)
+    temporary_settings.remember(connection, state, relaxed)
+    state.save(connection)
+    temporary_settings.persist(target, relaxed)
+    try:
+        return with_partial_revokes(target, replay)
+    except Temporary:
+        raise
+    except StepError as error:
+        announce_prepared(connection)
+        if temporary_settings.put_back(target, replace(state, settings={n: state.settings[n] for n in relaxed})):
+            temporary_settings.forget(state, relaxed)
+            state.save(connection)
+        if relaxed["innodb_strict_mode"] == "ON" and _error_number(error) in _STRICT_MODE_ERRORS:
+            raise StepError(
+                f"The source accepted a table with innodb_strict_mode=OFF (error {_error_number(error)} here), and the "
+                f"secondaries of this cluster run with ON. {STRICT_MODE_FIX}, and restore again: it goes on from here."
+            ) from error
+        raise
+
+
+def with_partial_revokes(target: Target, replay: Callable[[], T]) -> T:
+    """Call `replay`, and once more with partial_revokes ON if it stops at a REVOKE that needs this.
+
+    The variable is not simply ON for each replay, because it also changes the result of statements that succeed.
+    """
+    try:
+        return replay()
+    except StepError as error:
+        if _error_number(error) != _NO_SUCH_GRANT or is_enabled(target.host, target.credentials, target.port):
+            raise
+    allow_partial_revokes(target)
+    try:
+        return replay()
+    except Temporary:
+        raise
+    except StepError as error:
+        if _error_number(error) == _NO_SUCH_GRANT:
+            _disable_if_unused(target)
+        raise
+
+
+def _disable_if_unused(target: Target) -> None:
+    """Switch partial_revokes off again. The primary refuses that if an account has a partial revoke."""
+    import mysql.connector
+
+    for host in (target.host, *target.others):
+        with replace(target, host=host).session() as connection:
+            try:
+                query(connection, "SET GLOBAL partial_revokes = OFF")
+            except mysql.connector.Error as error:
+                if refuses_statement(error):
+                    return
+                raise
+            query(connection, "RESET PERSIST IF EXISTS partial_revokes")
+    log("change-undone", what="partial_revokes is OFF again: the REVOKE fails for another reason")
+
+
+def _error_number(error: StepError) -> int:
+    """Return the number of the applier's error that stopped a replay, or 0."""
+    found = re.search(r"\(error (\d+)\)", str(error))
+    return int(found[1]) if found else 0

@@ -1,0 +1,102 @@
+"""Gives the target the settings of a backup's server before anything is loaded, or refuses it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from steps.binlogs.recovery_state import read_recovery
+from steps.dumps.metadata import NEVER_RESTORED, RestorePlan
+from steps.dumps.scope import read_existing_objects
+from steps.dumps.source_settings import FULL_TEXT, INITIAL, LIMITS, RESULTS, read_settings
+from steps.errors import Refused
+from steps.log import log
+from steps.mysql.connection import query
+from steps.restore import extensions
+from steps.restore.grants import allow_partial_revokes
+from steps.restore.rows import Target
+from steps.restore.settings_plan import as_parameter, differences, may_need_lenient_mode, startup_conflicts
+from steps.restore.temporary_settings import on_members, typed
+
+_FROM_OPTION_FILES = """
+SELECT variable_name FROM performance_schema.variables_info
+WHERE variable_source NOT IN ('COMPILED', 'DYNAMIC', 'PERSISTED')
+"""
+_APPLIER_STRICT_MODE = """
+SELECT variable_value FROM performance_schema.variables_by_thread
+JOIN performance_schema.replication_applier_status_by_worker USING (thread_id)
+WHERE channel_name = 'group_replication_applier' AND variable_name = 'innodb_strict_mode'
+UNION SELECT IF(@@global.innodb_strict_mode, 'ON', 'OFF')
+"""
+STRICT_MODE_FIX = "Run set-config with settings=innodb_strict_mode=OFF, then rolling-restart"
+_STRICT_SECONDARIES = (
+    "the backup's server had innodb_strict_mode=OFF, and the secondaries of this cluster run with ON: they would leave "
+    f"the group at a table that needs it. {STRICT_MODE_FIX}; or restore into a new cluster with create=true"
+)
+
+
+def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, accept_missing: bool = False) -> None:
+    """Check the target against the backup's settings. An empty cluster adopts those that its mycnf does not set.
+
+    A cluster that has data keeps its settings, and the differences are logged.
+
+    Args:
+        target: the primary.
+        plan: the backup.
+        replay: whether the binlog archive will be replayed on top of it.
+        accept_missing: go on even if a plugin or privilege is missing.
+
+    Raises:
+        Refused: the cluster cannot take the backup; no variable was changed.
+    """
+    source = plan.settings
+    with target.session() as connection:
+        if not replay and (recovery := read_recovery(connection)) and not recovery.done:
+            return  # This is the load of a recovery, which has prepared the cluster.
+        own = read_settings(connection)
+        is_empty = not read_existing_objects(connection).schemas - set(NEVER_RESTORED)
+        reasons = startup_conflicts(plan, own.variables, replay=replay)
+        if may_need_lenient_mode(plan, replay=replay) and has_strict_secondary(target):
+            reasons.append(_STRICT_SECONDARIES)
+        if is_empty and not target.others and not reasons:
+            extensions.install(connection, source)
+        if source.plugins and not accept_missing:
+            needed = plan if is_empty else replace(plan, users="")  # A cluster in use may not get the accounts.
+            reasons += extensions.unmet_needs(
+                needed, on_members(target, read_settings), all_possible=replay and bool(target.others)
+            )
+        if reasons:
+            raise Refused.because(reasons)
+        differing = differences(source.variables, own.variables, [*INITIAL, *FULL_TEXT, *RESULTS, *LIMITS])
+        fixed = {*INITIAL, *FULL_TEXT, *(name for (name,) in query(connection, _FROM_OPTION_FILES))}
+    adopted = {name: value for name, value in differing.items() if is_empty and name not in fixed}
+    if adopted:
+        on_members(target, partial(_adopt, settings=adopted))
+        log("settings-adopted", settings=as_parameter(adopted))
+    if is_empty and plan.whole and had_partial_revokes(plan):
+        allow_partial_revokes(target)
+    elif plan.whole and own.variables["partial_revokes"] == "ON" and source.variables.get("partial_revokes") == "OFF":
+        differing["partial_revokes"] = "OFF"
+    if kept := {name: value for name, value in differing.items() if name not in adopted}:
+        log("settings-differ", source=as_parameter(kept), target=as_parameter({n: own.variables[n] for n in kept}))
+
+
+def had_partial_revokes(plan: RestorePlan) -> bool:
+    """Tell whether the source had partial_revokes ON. Backups without a record of settings also say this."""
+    return plan.settings.variables.get("partial_revokes") == "ON" or bool(plan.instance.rest.get("partialRevokes"))
+
+
+def has_strict_secondary(target: Target) -> bool:
+    """Tell whether a secondary would leave the group at a table that needs innodb_strict_mode=OFF.
+
+    The group's applier keeps the value that it started with, and cannot be restarted by itself (error 3139).
+    """
+    strict = on_members(target, lambda connection: ("ON",) in query(connection, _APPLIER_STRICT_MODE))
+    return any(strict[:-1])
+
+
+def _adopt(connection: Any, settings: Mapping[str, str]) -> None:
+    for name, value in settings.items():
+        query(connection, f"SET PERSIST {name} = %s", [typed(value)])

@@ -1,0 +1,131 @@
+"""Compares the settings of a backup's server with those of the target. Pure functions."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+
+from steps.dumps.metadata import RestorePlan
+from steps.dumps.source_settings import DEFAULTS, FULL_TEXT, INITIAL, LIMITS, RESULTS, TRANSACTION_LIMIT
+from steps.errors import Refused
+from steps.kube.client import Object
+from steps.mysql.innodbcluster import my_cnf
+from steps.mysql.option_file import same_value, settings_of
+
+_LENIENT = {
+    "innodb_strict_mode": "OFF",
+    "log_bin_trust_function_creators": "ON",
+    "restrict_fk_on_non_standard_key": "OFF",
+}
+_STORAGE_OPTION = re.compile(r"ROW_FORMAT|KEY_BLOCK_SIZE|COMPRESSION|DIRECTORY")
+_COLUMN = re.compile(r"^  `", re.MULTILINE)
+
+
+def differences(source: Mapping[str, str], target: Mapping[str, str], names: Iterable[str]) -> dict[str, str]:
+    """Return the source's values that the target lacks. A limit counts only if the target's is stricter."""
+
+    def is_needed(name: str) -> bool:
+        if same_value(source[name], target[name]):
+            return False
+        if name == "innodb_page_size":  # Larger pages take larger rows, but above 16 KiB no compressed tables.
+            return int(source[name]) > _bytes(target[name]) or _bytes(target[name]) > int(DEFAULTS[name])
+        if name in ("max_allowed_packet", TRANSACTION_LIMIT):
+            return (int(source[name]) or float("inf")) > (int(target[name]) or float("inf"))
+        return source[name] == _LENIENT.get(name, source[name])
+
+    return {name: source[name] for name in names if name in source and name in target and is_needed(name)}
+
+
+def _bytes(size: str) -> int:
+    """Return a page size, which an option file may give as ``32k``; 0 if it is not valid."""
+    return next((1 << power for power in range(12, 17) if same_value(size, str(1 << power))), 0)
+
+
+def with_variables(plan: RestorePlan, changed: Mapping[str, str]) -> RestorePlan:
+    """Return a plan as if its server had had these values."""
+    return replace(plan, settings=replace(plan.settings, variables={**plan.settings.variables, **changed}))
+
+
+def as_parameter(settings: Mapping[str, str]) -> str:
+    """Return settings as the parameters `mycnf` and `settings` take them."""
+    return ";".join(f"{name}={value}" for name, value in settings.items())
+
+
+def startup_conflicts(plan: RestorePlan, target: Mapping[str, str], *, replay: bool) -> list[str]:
+    """Return the reasons to refuse a target whose settings cannot be changed while it runs."""
+    source, reasons = plan.settings.variables, []
+    initial = differences(source, target, INITIAL)
+    if not plan.whole:  # Choosing the schemas is the way to move data to a server with other settings.
+        folds = target.get("lower_case_table_names") == "1" and any(t.name != t.name.lower() for t in plan.tables)
+        initial = {name: value for name, value in initial.items() if name == "lower_case_table_names" and folds}
+    if initial:
+        reasons.append(
+            f"the backup's server had {as_parameter(initial)}, which can only be set when a cluster is created. "
+            "Restore into a new cluster with create=true, and do not set this in mycnf"
+        )
+    full_text = differences(source, target, FULL_TEXT)
+    if full_text and (replay or (plan.whole and any("FULLTEXT KEY" in table.ddl for table in plan.tables))):
+        reasons.append(
+            f"FULLTEXT indexes would hold other words than on the backup's server, which had {as_parameter(full_text)}."
+            " Set this with set-config, or restore into a new cluster with create=true and do not set it in mycnf"
+        )
+    return reasons
+
+
+def may_need_lenient_mode(plan: RestorePlan, *, replay: bool) -> bool:
+    """Tell whether a table may be invalid with innodb_strict_mode=ON: it has storage options, or many columns."""
+    source = plan.settings.variables
+    # A row may take half a page, and a column keeps less than 800 bytes in it.
+    safe_columns = min(int(source.get("innodb_page_size", 16384)), 16384) // 2 // 800 - 1
+    return source.get("innodb_strict_mode") == "OFF" and (
+        replay or any(_STORAGE_OPTION.search(t.ddl) or len(_COLUMN.findall(t.ddl)) > safe_columns for t in plan.tables)
+    )
+
+
+def settings_to_deploy(plan: RestorePlan, given: str, existing: Object | None, *, replay: bool) -> str:
+    """Return the parameter `mycnf` for deploy-cluster, which refuses one that an existing cluster was not made with."""
+    if existing is None:
+        return new_cluster_settings(plan, given, replay=replay)
+    with suppress(Refused):
+        if my_cnf(new_cluster_settings(plan, given, replay=replay)) == existing["spec"].get("mycnf"):
+            return ""  # An earlier run of this restore made it.
+    return given
+
+
+def new_cluster_settings(plan: RestorePlan, given: str, *, replay: bool) -> str:
+    """Return the parameter `mycnf` of a new cluster: the given settings, and the source's for all others.
+
+    partial_revokes is not among them: the restore enables it after the operator has created its accounts.
+
+    Raises:
+        BadParameters: `given` is not valid.
+        Refused: it contradicts a setting that the restore needs.
+    """
+    chosen = settings_of(my_cnf(given))
+    names = [*INITIAL, *FULL_TEXT, *RESULTS, *LIMITS, TRANSACTION_LIMIT]
+    added = differences(plan.settings.variables, DEFAULTS, [name for name in names if name not in chosen])
+    if reasons := startup_conflicts(plan, {**DEFAULTS, **added, **chosen}, replay=replay):
+        raise Refused.because(reasons)
+    if _needs_native_password(plan) and "mysql_native_password" not in chosen:
+        added["loose_mysql_native_password"] = "ON"
+    return ";".join(filter(None, [as_parameter(added), given]))
+
+
+def _needs_native_password(plan: RestorePlan) -> bool:
+    """Tell whether to enable the plugin, which MySQL 8.4 has built in but disabled."""
+    plugin = plan.settings.plugins.get("mysql_native_password")
+    enabled_on_purpose = plan.instance.server_version.startswith("8.4.")
+    return bool(plugin and not plugin.library and (enabled_on_purpose or uses_plugin(plan, "mysql_native_password")))
+
+
+def uses_plugin(plan: RestorePlan, name: str) -> bool:
+    """Tell whether an account or a FULLTEXT index of the backup names a plugin."""
+    use = re.compile(rf"(?:IDENTIFIED WITH|WITH PARSER) ['`\"]?{re.escape(name)}\b")
+    return any(use.search(text) for text in (plan.users, *(table.ddl for table in plan.tables)))
+
+
+def grants_privilege(plan: RestorePlan, name: str) -> bool:
+    """Tell whether the backup grants a global privilege."""
+    return bool(re.search(rf"^GRANT (?:[\w ]+, ?)*{re.escape(name)}(?:, ?[\w ]+)* ON \*\.\*", plan.users, re.MULTILINE))

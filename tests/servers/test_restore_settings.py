@@ -1,0 +1,272 @@
+"""Restores and recoveries from a server with other settings, with events, and with prepared XA transactions."""
+
+from contextlib import suppress
+from dataclasses import replace
+
+import pytest
+from backup_server import lone_server, test_address, versity_bucket
+from binlog_help import Archived, sql
+from mysql_group import ROOT, as_new, mysql_group
+from platform_help import eventually
+
+from steps.backup import dump, step
+from steps.dumps.layout import backup_prefix
+from steps.dumps.metadata import read_plan
+from steps.dumps.source import S3Source
+from steps.dumps.source_settings import LIMITS, RESULTS, SourceSettings
+from steps.errors import Refused, StepError, Temporary
+from steps.health.prepared_xa import judge_prepared, read_long_prepared
+from steps.health.read_servers import read_server
+from steps.mysql.connection import session
+from steps.restore import live_source, recovery
+from steps.restore.load import restore_from
+from steps.restore.rows import Target
+from steps.restore.settings import prepare_cluster
+
+WIDE = f"CREATE TABLE bank.wide (id INT PRIMARY KEY, {', '.join(f'c{n} BINARY(250)' for n in range(40))})"
+FUNCTION = "CREATE FUNCTION bank.fee() RETURNS INT RETURN 3"
+CLERK = ("CREATE USER clerk", "GRANT SELECT ON *.* TO clerk")
+CHANGED = [*RESULTS, *LIMITS, "partial_revokes", "event_scheduler"]
+
+
+@pytest.fixture(scope="module")
+def bucket(versitygw, tmp_path_factory):
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 61)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def source(tmp_path_factory):
+    with mysql_group(tmp_path_factory.mktemp("source"), [test_address(96, 62)]) as (made,):
+        yield made
+
+
+@pytest.fixture(scope="module")
+def second_server(tmp_path_factory):
+    with lone_server(tmp_path_factory.mktemp("copy"), test_address(96, 63)) as made:
+        yield made
+
+
+def reset(server):
+    as_new(server)
+    sql(server, "RESET PERSIST", *(f"SET GLOBAL {name} = DEFAULT" for name in CHANGED))
+
+
+@pytest.fixture
+def copy(second_server):
+    reset(second_server)
+    sql(second_server, "RESET BINARY LOGS AND GTIDS")
+    return second_server
+
+
+@pytest.fixture
+def bank(source, bucket):
+    reset(source)
+    cluster = Archived([source], bucket)
+    cluster.commit("CREATE SCHEMA bank", "CREATE TABLE bank.t (id INT PRIMARY KEY, n INT)")
+    cluster.commit("INSERT INTO bank.t VALUES (1, 10)")
+    return cluster
+
+
+def recover(cluster, copy, *, others=(), target=None, **options):
+    cluster.catch_up()
+    return recovery.recover(Target(copy.address, ROOT, others=others), cluster.plan(**(target or {})), **options)
+
+
+def backup(cluster):
+    return S3Source(cluster.bucket, backup_prefix(cluster.back_up()))
+
+
+def restore(files, copy, **options):
+    return restore_from(files, Target(copy.address, ROOT), name="backup", **{"only": [], **options})
+
+
+def persisted(server):
+    rows = sql(server, "TABLE performance_schema.persisted_variables")
+    return {name: value for name, value in rows if not name.startswith("slave_")}  # aliases
+
+
+def assert_same(one, other, *statements):
+    for statement in statements:
+        assert sql(one, statement) == sql(other, statement)
+
+
+@pytest.mark.parametrize("recorded", [True, False])
+def test_settings_changed_after_the_backup_do_not_stop_the_replay(bank, source, copy, monkeypatch, recorded):
+    if not recorded:
+        for module in (dump, step):
+            monkeypatch.setattr(module, "read_settings", lambda _: SourceSettings())
+    assert bool(read_plan(backup(bank)).settings.variables) == recorded
+    bank.commit("SET GLOBAL log_bin_trust_function_creators = ON, GLOBAL partial_revokes = ON")
+    bank.commit("SET innodb_strict_mode = OFF", WIDE, FUNCTION, *CLERK, "REVOKE SELECT ON bank.* FROM clerk")
+    assert recover(bank, copy).verdict == "complete"
+    assert_same(source, copy, "SHOW GRANTS FOR clerk", "SELECT bank.fee()", "SHOW CREATE TABLE bank.wide")
+    assert sql(copy, "SELECT @@log_bin_trust_function_creators, @@innodb_strict_mode, @@event_scheduler") == [
+        (0, 1, "ON")
+    ]
+    assert persisted(copy) == {"partial_revokes": "ON"}
+
+
+@pytest.mark.parametrize("when", ["before the backup", "after the backup", "never"])
+def test_statements_that_succeed_either_way_give_the_sources_privileges(bank, source, copy, monkeypatch, when):
+    switch = "SET GLOBAL partial_revokes = ON, GLOBAL automatic_sp_privileges = OFF"
+    bank.commit(switch if when == "before the backup" else "DO 0")
+    bank.back_up()
+    bank.commit(switch if when == "after the backup" else "DO 0")
+    bank.commit(*CLERK, "GRANT INSERT ON bank.* TO clerk", "REVOKE ALL ON bank.* FROM clerk")
+    bank.commit("CREATE USER author IDENTIFIED BY 'x'", "GRANT CREATE ROUTINE ON bank.* TO author")
+    with session(source.address, 3306, replace(ROOT, user="author", password="x")) as connection:
+        connection.cmd_query("CREATE PROCEDURE bank.p() DO 0")
+    later = {}
+    if when == "after the backup":
+        bank.catch_up()
+        kube = type("Kube", (), {"namespace": "tiphys", "find": lambda *_: {}})()
+        monkeypatch.setattr(live_source, "root_credentials", lambda *_: ROOT)
+        monkeypatch.setattr(live_source, "primary_session", lambda *_: session(source.address, 3306, ROOT))
+        later = live_source.restrictive_settings(kube, bank.plan())
+    recover(bank, copy, later_settings=later)
+    assert_same(source, copy, "SHOW GRANTS FOR clerk", "SHOW GRANTS FOR author", "SELECT @@partial_revokes")
+
+
+def test_a_replay_that_fails_puts_the_relaxed_settings_back_and_keeps_the_scheduler_off(bank, copy):
+    bank.back_up()
+    bank.commit("CREATE USER clerk")
+    granted = bank.commit("GRANT INSERT ON bank.* TO clerk")
+    revoked = bank.commit("REVOKE INSERT ON bank.* FROM clerk")
+    sql(copy, "SET PERSIST replica_parallel_workers = 3")
+    with pytest.raises(StepError, match="1141"):
+        recover(bank, copy, target={"skip": granted})
+    assert persisted(copy) == {"event_scheduler": "OFF", "replica_parallel_workers": "32"}
+    assert sql(copy, "SELECT @@partial_revokes, @@innodb_strict_mode") == [(0, 1)]
+    recover(bank, copy, target={"skip": granted | revoked})
+    assert persisted(copy) == {"replica_parallel_workers": "3"}
+
+
+def test_an_empty_cluster_adopts_the_settings_and_one_in_use_keeps_its_own(bank, source, copy, capsys):
+    bank.commit("SET GLOBAL div_precision_increment = 9, GLOBAL innodb_default_row_format = compact")
+    bank.commit("SET GLOBAL log_bin_trust_function_creators = ON", FUNCTION)
+    bank.commit("ALTER TABLE bank.t ADD third DOUBLE AS (CAST(n / 3 AS CHAR)) STORED")
+    files = backup(bank)
+    restore(files, copy)
+    formats = "SELECT row_format FROM information_schema.innodb_tables WHERE name = 'bank/t'"
+    assert_same(source, copy, "TABLE bank.t", formats, "SHOW CREATE FUNCTION bank.fee")
+    assert persisted(copy)["div_precision_increment"] == "9"
+    reset(copy)
+    sql(copy, "CREATE SCHEMA other")
+    restore(files, copy, only=["bank"])
+    assert not persisted(copy) and "settings-differ" in capsys.readouterr().err
+
+
+def test_plugins_and_components_that_statements_need_are_installed(bank, source, copy):
+    needed, idle = "'file://component_audit_api_message_emit'", "'file://component_connection_control'"
+    plugins = {"mysql_no_login": "mysql_no_login.so", "simple_parser": "mypluglib.so", "rewriter": "rewriter.so"}
+    try:
+        bank.commit(f"INSTALL COMPONENT {idle}", f"INSTALL COMPONENT {needed}")
+        bank.commit(*(f"INSTALL PLUGIN {name} SONAME '{library}'" for name, library in plugins.items()))
+        bank.commit("CREATE USER owner IDENTIFIED WITH mysql_no_login", "GRANT SKIP_QUERY_REWRITE ON *.* TO owner")
+        plan = read_plan(backup(bank))
+        bank.commit("CREATE TABLE bank.notes (id INT PRIMARY KEY, t TEXT, FULLTEXT (t) WITH PARSER simple_parser)")
+        with pytest.raises(Refused, match=r"mysql_no_login, privilege SKIP_QUERY_REWRITE.*INSTALL PLUGIN Rewriter"):
+            prepare_cluster(Target(copy.address, ROOT, others=(copy.address,)), plan)
+        prepare_cluster(Target(copy.address, ROOT, others=(copy.address,)), plan, accept_missing=True)
+        assert recover(bank, copy).verdict == "complete"
+        assert_same(source, copy, "SHOW CREATE USER owner", "SHOW GRANTS FOR owner", "SHOW CREATE TABLE bank.notes")
+        assert sql(copy, "SELECT QUOTE(component_urn) FROM mysql.component") == [(needed,)]
+    finally:
+        for server in (source, copy):
+            as_new(server)
+            for name in [*(f"PLUGIN {name}" for name in plugins), f"COMPONENT {needed}", f"COMPONENT {idle}"]:
+                with suppress(StepError):
+                    sql(server, f"UNINSTALL {name}")
+
+
+def test_another_lower_case_table_names_is_refused_before_anything_is_changed(bank, copy, monkeypatch):
+    folding = SourceSettings({"lower_case_table_names": "1", "div_precision_increment": "9"})
+    for module in (dump, step):
+        monkeypatch.setattr(module, "read_settings", lambda _: folding)
+    files = backup(bank)
+    for attempt in (lambda: restore(files, copy), lambda: recover(bank, copy)):
+        with pytest.raises(Refused, match=r"lower_case_table_names=1.*create=true"):
+            attempt()
+    assert not persisted(copy) and not {("bank",), ("tiphys",)} & set(sql(copy, "SHOW SCHEMAS"))
+    assert restore(files, copy, only=["bank"]).rows == 1
+
+
+def test_prepared_xa_transactions_are_named_with_statements_that_end_them(bank, copy, capsys):
+    bank.back_up()
+    xids = {"'move-1'": "UPDATE bank.t SET n = 5 WHERE id = 1", "X'27ff','b',7": "INSERT INTO bank.t VALUES (2, 2)"}
+    for xid, change in xids.items():
+        (last,) = bank.commit(f"XA START {xid}", change, f"XA END {xid}", f"XA PREPARE {xid}")
+    bank.commit(*(f"XA COMMIT {xid}" for xid in xids))
+    done = recover(bank, copy, target={"until_gtid": last})
+    with session(copy.address, 3306, ROOT) as connection:
+        server = read_server(connection, "copy-0")
+        old = replace(server, prepared_xa=read_long_prepared(connection, seconds=0))
+    choices = [choice.split(" or ") for choice in done.prepared_xa.split("; ")]
+    sql(copy, choices[0][1], choices[1][0], "UPDATE bank.t SET n = n + 1")
+    assert sql(copy, "TABLE bank.t") == [(1, 11), (2, 3)]
+    assert "xa-transactions-prepared" in capsys.readouterr().err
+    assert not judge_prepared([server]) and done.prepared_xa in judge_prepared([old])[0].run
+
+
+@pytest.mark.parametrize("way", ["restore", "recovery"])
+def test_events_stay_disabled_on_request_and_keep_their_definitions(bank, source, copy, way):
+    name = "bank.`it's ON COMPLETION PRESERVE ENABLE`"
+    bank.commit(
+        "CREATE USER janitor",
+        "GRANT ALL ON bank.* TO janitor",
+        "SET NAMES latin1 COLLATE latin1_bin, sql_mode = 'ANSI_QUOTES'",
+        f"CREATE DEFINER = janitor EVENT {name} ON SCHEDULE EVERY 1 SECOND"
+        " DO DELETE FROM bank.t WHERE @@server_id = 7 AND 'x' <> ' ON COMPLETION PRESERVE ENABLE'",
+    )
+    bank.commit("CREATE EVENT bank.paused ON SCHEDULE EVERY 1 SECOND DISABLE DO DO 0")
+    files, expected = backup(bank), name.replace("`", "")
+    if way == "restore":
+        done = restore(files, copy, keep_events_disabled=True)
+    else:
+        bank.commit("CREATE EVENT bank.later ON SCHEDULE EVERY 1 DAY DO DO 0")
+        done, expected = recover(bank, copy, keep_events_disabled=True), f"{expected},bank.later"
+    assert done.disabled_events == expected
+    assert not sql(copy, "SELECT 1 FROM information_schema.events WHERE status = 'ENABLED' OR last_executed")
+    columns = "definer, sql_mode, collation_connection, event_definition"
+    assert_same(source, copy, f"SELECT {columns} FROM information_schema.events WHERE event_name LIKE 'it%'")
+    assert sql(copy, "TABLE bank.t") == [(1, 10)]
+    sql(copy, f"ALTER DEFINER = janitor EVENT {name} ENABLE")
+    eventually(lambda: not sql(copy, "TABLE bank.t"))
+
+
+def test_the_scheduler_stays_off_if_the_server_restarts_during_a_recovery(bank, copy, monkeypatch):
+    def crash(*_):
+        sql(copy, "FLUSH ENGINE LOGS")
+        copy.kill()
+        raise Temporary("the server is gone")
+
+    bank.back_up()
+    bank.commit("UPDATE bank.t SET n = 11")
+    with monkeypatch.context() as patch, pytest.raises(Temporary):
+        patch.setattr(recovery, "replay", crash)
+        recover(bank, copy)
+    copy.start()
+    copy.wait()
+    assert sql(copy, "SELECT @@event_scheduler") == [("OFF",)]
+    recover(bank, copy)
+    assert sql(copy, "SELECT n, @@event_scheduler FROM bank.t") == [(11, "ON")] and not persisted(copy)
+
+
+@pytest.mark.soak
+def test_secondaries_stay_in_their_group_when_the_source_was_more_lenient(bank, tmp_path, monkeypatch):
+    monkeypatch.setattr("mysql_group.GROUP", "8a94f357-aab4-11df-86ab-c80aa9420001")
+    bank.back_up()
+    bank.commit("SET GLOBAL log_bin_trust_function_creators = ON", FUNCTION, "SET innodb_strict_mode = OFF", WIDE)
+    with mysql_group(tmp_path, [test_address(96, 64), test_address(96, 65)]) as (primary, secondary):
+        others = (secondary.address,)
+        for server in (primary, secondary):
+            sql(server, "SET GLOBAL innodb_strict_mode = OFF")  # The secondary's applier keeps ON.
+        with pytest.raises(StepError, match=r"innodb_strict_mode=OFF.*rolling-restart"):
+            recover(bank, primary, others=others)
+        sql(secondary, "STOP GROUP_REPLICATION")
+        secondary.join()
+        assert recover(bank, primary, others=others).verdict == "complete"
+        assert sql(secondary, "SELECT bank.fee(), COUNT(*), @@log_bin_trust_function_creators FROM bank.wide") == [
+            (3, 0, 0)
+        ]

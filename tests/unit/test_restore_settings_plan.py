@@ -1,0 +1,63 @@
+"""Which settings of a backup's server a new cluster gets, and what is refused."""
+
+from dataclasses import replace
+
+import pytest
+from test_restore_reading import VECTOR, FolderSource
+
+from steps.dumps.metadata import read_plan
+from steps.dumps.source_settings import DEFAULTS, Plugin, SourceSettings
+from steps.errors import Refused
+from steps.mysql.innodbcluster import my_cnf
+from steps.restore.settings_plan import new_cluster_settings, settings_to_deploy, startup_conflicts
+
+
+def plan(plugins=None, **variables):
+    return replace(read_plan(FolderSource(VECTOR)), settings=SourceSettings({**DEFAULTS, **variables}, plugins or {}))
+
+
+@pytest.mark.parametrize(
+    ("source", "given", "expected"),
+    [
+        ({}, "", ""),
+        ({"lower_case_table_names": "1"}, "back_log=9", "lower_case_table_names=1;back_log=9"),
+        ({"innodb_page_size": "32768"}, "", "innodb_page_size=32768"),
+        ({"innodb_page_size": "32768"}, "innodb-page-size=32k", "innodb-page-size=32k"),
+        ({"innodb_page_size": "8192", "max_allowed_packet": "1024"}, "", ""),
+        ({"group_replication_transaction_size_limit": "0"}, "", "group_replication_transaction_size_limit=0"),
+        ({"div_precision_increment": "9"}, "div_precision_increment=5", "div_precision_increment=5"),
+    ],
+)
+def test_a_new_cluster_gets_the_needed_settings_that_were_not_given(source, given, expected):
+    assert new_cluster_settings(plan(**source), given, replay=True) == expected
+
+
+@pytest.mark.parametrize("given", ["lower_case_table_names=1", "innodb_page_size=8k", "ngram_token_size=5"])
+def test_a_given_startup_setting_that_contradicts_the_source_is_refused(given):
+    with pytest.raises(Refused, match=given.partition("=")[0]):
+        new_cluster_settings(plan(), given, replay=True)
+
+
+def test_a_backup_without_the_record_fits_any_cluster():
+    old = read_plan(FolderSource(VECTOR))
+    assert not startup_conflicts(old, {**DEFAULTS, "lower_case_table_names": "1"}, replay=True)
+
+
+def test_a_repeated_run_asks_for_no_settings_that_deploy_cluster_would_refuse():
+    source = plan(lower_case_table_names="1")
+    made = {"spec": {"mycnf": my_cnf(settings_to_deploy(source, "back_log=9", None, replay=False))}}
+    assert settings_to_deploy(source, "back_log=9", made, replay=False) == ""
+    assert settings_to_deploy(source, "back_log=8", made, replay=False) == "back_log=8"
+
+
+def test_the_native_password_plugin_is_enabled_if_an_account_uses_it():
+    source = plan({"mysql_native_password": Plugin("AUTHENTICATION", "")})
+    used = replace(source, users="CREATE USER a IDENTIFIED WITH 'mysql_native_password' AS 'x'")
+    assert new_cluster_settings(source, "", replay=False) == ""
+    assert "loose_mysql_native_password=ON" in my_cnf(new_cluster_settings(used, "", replay=False))
+
+
+def test_a_record_can_set_only_listed_variables_to_single_words():
+    assert SourceSettings.parse({"variables": {"init_file": "x"}}) == SourceSettings()
+    with pytest.raises(ValueError, match="innodb_strict_mode"):
+        SourceSettings.parse({"variables": {"innodb_strict_mode": "OFF;init_file=x"}})
