@@ -57,7 +57,7 @@ class Plugin:
 
 @dataclass(frozen=True)
 class SourceSettings:
-    """What a server had. All is empty for a backup without the record.
+    """The settings of a server. All fields are empty for a backup without the record.
 
     Attributes:
         variables: global values, by name.

@@ -19,7 +19,7 @@ WHERE trx_mysql_thread_id = 0 AND trx_started <= CONVERT_TZ(NOW(), @@time_zone, 
 
 
 def read_long_prepared(connection: Any, seconds: int = LONG_SECONDS) -> tuple[str, ...]:
-    """Return a server's prepared XIDs if one of them is old. MySQL does not tell the age of each XID."""
+    """Return a server's prepared XIDs if one of them is old. MySQL does not report the age of each XID."""
     xids = read_prepared(connection)
     return tuple(xids) if xids and query(connection, _DETACHED, [seconds]) else ()
 

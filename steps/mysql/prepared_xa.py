@@ -1,4 +1,4 @@
-"""XA transactions that are prepared. Each keeps its row locks until somebody commits it or rolls it back."""
+"""XA transactions that are prepared. Each keeps its row locks until it is committed or rolled back."""
 
 from __future__ import annotations
 

@@ -54,7 +54,7 @@ def installable(source: SourceSettings, target: SourceSettings) -> list[Extensio
 
 
 def has_extensions(plan: RestorePlan) -> bool:
-    """Tell whether a new cluster should start with one server, so that extensions can be installed."""
+    """Return whether a new cluster should start with one server, so that extensions can be installed."""
     return bool(installable(plan.settings, SourceSettings()))
 
 
@@ -68,7 +68,7 @@ def _lacking_names(source: SourceSettings, target: SourceSettings) -> set[str]:
 
 
 def install(connection: Any, source: SourceSettings) -> None:
-    """Install what is wanted. The server does not tell which extension adds a privilege, so each one is tried."""
+    """Install what is wanted. The server does not report which extension adds a privilege, so each one is tried."""
     target = read_settings(connection)
     for one in wanted(source, target):
         lacking = _lacking_names(source, target)

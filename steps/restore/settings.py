@@ -14,8 +14,7 @@ from steps.dumps.source_settings import FULL_TEXT, INITIAL, LIMITS, RESULTS, rea
 from steps.errors import Refused
 from steps.log import log
 from steps.mysql.connection import query
-from steps.restore import extensions
-from steps.restore.grants import allow_partial_revokes
+from steps.restore import extensions, grants
 from steps.restore.rows import Target
 from steps.restore.settings_plan import as_parameter, differences, may_need_lenient_mode, startup_conflicts
 from steps.restore.temporary_settings import on_members, typed
@@ -52,6 +51,8 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
         Refused: the cluster cannot take the backup; no variable was changed.
     """
     source = plan.settings
+    if not source.variables and not (replay and had_partial_revokes(plan)):
+        return
     with target.session() as connection:
         if not replay and (recovery := read_recovery(connection)) and not recovery.done:
             return  # This is the load of a recovery, which has prepared the cluster.
@@ -76,7 +77,7 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
         on_members(target, partial(_adopt, settings=adopted))
         log("settings-adopted", settings=as_parameter(adopted))
     if is_empty and plan.whole and had_partial_revokes(plan):
-        allow_partial_revokes(target)
+        grants.allow_partial_revokes(target)
     elif plan.whole and own.variables["partial_revokes"] == "ON" and source.variables.get("partial_revokes") == "OFF":
         differing["partial_revokes"] = "OFF"
     if kept := {name: value for name, value in differing.items() if name not in adopted}:
@@ -84,12 +85,12 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
 
 
 def had_partial_revokes(plan: RestorePlan) -> bool:
-    """Tell whether the source had partial_revokes ON. Backups without a record of settings also say this."""
+    """Return whether the source had partial_revokes ON. Backups without a record of settings also say this."""
     return plan.settings.variables.get("partial_revokes") == "ON" or bool(plan.instance.rest.get("partialRevokes"))
 
 
 def has_strict_secondary(target: Target) -> bool:
-    """Tell whether a secondary would leave the group at a table that needs innodb_strict_mode=OFF.
+    """Return whether a secondary would leave the group at a table that needs innodb_strict_mode=OFF.
 
     The group's applier keeps the value that it started with, and cannot be restarted by itself (error 3139).
     """

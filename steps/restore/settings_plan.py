@@ -75,7 +75,7 @@ def startup_conflicts(plan: RestorePlan, target: Mapping[str, str], *, replay: b
 
 
 def may_need_lenient_mode(plan: RestorePlan, *, replay: bool) -> bool:
-    """Tell whether a table may be invalid with innodb_strict_mode=ON: it has storage options, or many columns."""
+    """Return whether a table may be invalid with innodb_strict_mode=ON: it has storage options, or many columns."""
     source = plan.settings.variables
     # A row may take half a page, and a column keeps less than 800 bytes in it.
     safe_columns = min(int(source.get("innodb_page_size", 16384)), 16384) // 2 // 800 - 1
@@ -114,18 +114,18 @@ def new_cluster_settings(plan: RestorePlan, given: str, *, replay: bool) -> str:
 
 
 def _needs_native_password(plan: RestorePlan) -> bool:
-    """Tell whether to enable the plugin, which MySQL 8.4 has built in but disabled."""
+    """Return whether to enable the plugin, which MySQL 8.4 has built in but disabled."""
     plugin = plan.settings.plugins.get("mysql_native_password")
     enabled_on_purpose = plan.instance.server_version.startswith("8.4.")
     return bool(plugin and not plugin.library and (enabled_on_purpose or uses_plugin(plan, "mysql_native_password")))
 
 
 def uses_plugin(plan: RestorePlan, name: str) -> bool:
-    """Tell whether an account or a FULLTEXT index of the backup names a plugin."""
+    """Return whether an account or a FULLTEXT index of the backup names a plugin."""
     use = re.compile(rf"(?:IDENTIFIED WITH|WITH PARSER) ['`\"]?{re.escape(name)}\b")
     return any(use.search(text) for text in (plan.users, *(table.ddl for table in plan.tables)))
 
 
 def grants_privilege(plan: RestorePlan, name: str) -> bool:
-    """Tell whether the backup grants a global privilege."""
+    """Return whether the backup grants a global privilege."""
     return bool(re.search(rf"^GRANT (?:[\w ]+, ?)*{re.escape(name)}(?:, ?[\w ]+)* ON \*\.\*", plan.users, re.MULTILINE))

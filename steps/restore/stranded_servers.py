@@ -41,7 +41,7 @@ def release_servers(kube: Kube, topology: Topology, credentials: Credentials) ->
 
 
 def wait_for_servers(kube: Kube, cluster: str, credentials: Credentials, seconds: float = RESTART_SECONDS) -> Topology:
-    """Release each server as soon as it answers; return the topology once all do, or after so many seconds."""
+    """Release each server as soon as it answers; return the topology once all do, or at the timeout."""
     deadline = time.monotonic() + seconds
     while True:
         topology = read_topology(kube, cluster, credentials=credentials)
