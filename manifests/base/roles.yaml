@@ -32,10 +32,10 @@ rules:
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get", "create"]
-  # Delete is the fault delete-pod.
+  # Delete is the fault delete-pod. Patch annotates a server that restarted during a replay, so that the operator retries.
   - apiGroups: [""]
     resources: ["pods"]
-    verbs: ["get", "list", "delete"]
+    verbs: ["get", "list", "patch", "delete"]
   # rolling-restart asks for evictions, which disruption budgets may hold.
   - apiGroups: [""]
     resources: ["pods/eviction"]
@@ -141,9 +141,10 @@ rules:
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get", "create", "delete"]
+  # Patch annotates a scratch server that restarted during the replay, so that the operator retries.
   - apiGroups: [""]
     resources: ["pods"]
-    verbs: ["list"]
+    verbs: ["list", "patch"]
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["list", "delete"]

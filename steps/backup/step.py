@@ -21,6 +21,7 @@ from steps.dumps.manifest import Manifest
 from steps.dumps.name_pattern import split_patterns
 from steps.dumps.row_reader import SESSION_SQL
 from steps.dumps.server_schema import Selection, read_enabled_events
+from steps.dumps.source_settings import read_settings
 from steps.errors import BadParameters, Temporary
 from steps.kube import client
 from steps.log import log
@@ -198,6 +199,7 @@ def back_up(
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
         events = read_enabled_events(connection)
         histograms = read_histograms(connection)
+        settings = read_settings(connection)
     source = choose_source(topology, queues, server)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
@@ -212,6 +214,7 @@ def back_up(
         keyring=keyring,
         pace=RateLimiter(rate_limit * 1e6).acquire,
         histograms=histograms,
+        settings=settings,
     )
     with take_snapshot(
         source.address, SERVER_PORT, credentials, allowed.readers, what=source.pod, lock_timeout=lock_timeout

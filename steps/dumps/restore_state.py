@@ -59,7 +59,7 @@ _TABLES = (
         loaded_bytes BIGINT UNSIGNED NOT NULL DEFAULT 0 COMMENT 'before compression',
         loaded_rows BIGINT UNSIGNED NOT NULL DEFAULT 0,
         done BOOL NOT NULL DEFAULT FALSE,
-        PRIMARY KEY (restore_id, file))""",
+        PRIMARY KEY (restore_id, file)) ROW_FORMAT=DYNAMIC""",
     f"""CREATE TABLE IF NOT EXISTS {SCHEMA}.restore_aside (
         restore_id CHAR(32) CHARACTER SET ascii,
         number INT,

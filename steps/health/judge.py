@@ -11,6 +11,7 @@ from steps.health.binlogs import Archiving, judge_archiving, judge_recovery
 from steps.health.facts import Facts
 from steps.health.finding import Finding, unknown
 from steps.health.placement import Placement
+from steps.health.prepared_xa import judge_prepared
 from steps.health.servers import Server
 from steps.health.storage import Volume
 
@@ -87,6 +88,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "protection": lambda inspection: judge_backups(inspection.protection),
     "binlogs": lambda inspection: judge_archiving(inspection.archiving, inspection.protection),
     "recovery": lambda inspection: judge_recovery(inspection.servers),
+    "XA transactions": lambda inspection: judge_prepared(inspection.servers),
 }
 """Checks that need the whole inspection, by subject."""
 

@@ -10,6 +10,7 @@ from typing import Any
 from steps.binlogs.recovery_state import LOCK, read_recovery
 from steps.binlogs.replay import has_channel
 from steps.errors import StepError
+from steps.health.prepared_xa import read_long_prepared
 from steps.health.servers import Server
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
 
@@ -74,6 +75,7 @@ def read_server(connection: Any, pod: str) -> Server:
         recovering=bool(query(connection, RECOVERING_SQL)[0][0]),
         unfinished_recovery=recovery.backup if recovery and not recovery.done else "",
         recovery_channel=has_channel(connection),
+        prepared_xa=read_long_prepared(connection),
     )
 
 

@@ -40,6 +40,7 @@ class Server:
         recovering: whether a point-in-time recovery works on it now.
         unfinished_recovery: the backup of one that has not ended; empty if there is none.
         recovery_channel: whether it has the replication channel of one.
+        prepared_xa: its prepared XA transactions, if one of them is old.
     """
 
     pod: str
@@ -56,6 +57,7 @@ class Server:
     recovering: bool = False
     unfinished_recovery: str = ""
     recovery_channel: bool = False
+    prepared_xa: tuple[str, ...] = ()
 
     @property
     def connections_used(self) -> float:

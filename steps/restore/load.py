@@ -25,12 +25,14 @@ from steps.restore import displaced_tables
 from steps.restore import gtids as load_gtids
 from steps.restore import indexes as load_indexes
 from steps.restore import objects as load_objects
+from steps.restore.disabled_events import with_disabled_events
 from steps.restore.grants import grant_privileges
 from steps.restore.histograms import create_histograms
 from steps.restore.indexes import DeferredIndexes
 from steps.restore.load_statements import load_statement
 from steps.restore.missing import NOT_VITAL, MissingObjects, describe_missing, read_missing, without_missing_tables
 from steps.restore.rows import Target, load_rows
+from steps.restore.settings import prepare_cluster
 from steps.restore.unlogged import unlogged_load
 
 LOCK_SECONDS = 20
@@ -68,7 +70,12 @@ class RestoreOutputs:
     next_gtid: str = parameter("The first archived transaction after the target.", is_global=True, default="")
     next_committed: str = parameter("When that was committed.", is_global=True, default="")
     disabled_events: str = parameter(
-        "Events that were created or altered after the backup: enable them with ALTER EVENT.",
+        "Events that are disabled on request, or because they changed after the backup: enable them with ALTER EVENT.",
+        is_global=True,
+        default="",
+    )
+    prepared_xa: str = parameter(
+        "XA transactions that are prepared and hold row locks, each with the statements that end it.",
         is_global=True,
         default="",
     )
@@ -88,6 +95,7 @@ def restore_from(
     parallel: int = 4,
     workflow: str = "",
     accept_missing: bool = False,
+    keep_events_disabled: bool = False,
 ) -> RestoreOutputs:
     """Restore a dump into the group whose primary is `target`.
 
@@ -104,6 +112,7 @@ def restore_from(
         parallel: connections that load rows.
         workflow: this run's name; empty by hand.
         accept_missing: keep what was replaced aside, even where the server does not take all that comes instead.
+        keep_events_disabled: create the events disabled.
 
     Raises:
         Refused: the cluster has what would be overwritten, or cannot take what is in the dump. Nothing was changed.
@@ -112,6 +121,7 @@ def restore_from(
     """
     started = time.monotonic()
     plan = read_plan(source, only, tables)
+    plan, disabled = with_disabled_events(plan) if keep_events_disabled else (plan, [])
     stated = [table.rows for table in plan.tables]
     log(
         "backup-read",
@@ -128,6 +138,7 @@ def restore_from(
         check_server(connection, plan)
         if not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
             raise Temporary("Another restore works on this cluster now: let it end, then run this one again.")
+        prepare_cluster(target, plan, accept_missing=accept_missing)
         state = _begin(connection, plan, options)
         if state.phase != "done":
             _run_or_roll_back(connection, source, target, plan, state, options)
@@ -151,6 +162,7 @@ def restore_from(
         checked,
         verdict,
         describe_missing(missing),
+        disabled_events=",".join(disabled),
     )
 
 

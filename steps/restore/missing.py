@@ -22,7 +22,7 @@ _TABLE = f"""CREATE TABLE IF NOT EXISTS {SCHEMA}.restore_missing (
     kind VARCHAR(20) CHARACTER SET ascii,
     name VARCHAR(500) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin,
     reason TEXT CHARACTER SET utf8mb4 NOT NULL,
-    PRIMARY KEY (restore_id, kind, name))"""
+    PRIMARY KEY (restore_id, kind, name)) ROW_FORMAT=DYNAMIC"""
 
 NOT_VITAL = ("histogram", "column")
 """Kinds for whose sake nothing that was replaced is put back: every row is there without them."""

@@ -31,6 +31,7 @@ from steps.mysql.gtid import GtidSet
 from steps.mysql.topology import server_addresses
 from steps.parameters import NAMESPACE_NAME
 from steps.restore.recovery import SETTINGS
+from steps.restore.replay_settings import replay_on_scratch
 from steps.restore.rows import Target
 from steps.restore.step import wait_for_primary
 from steps.s3.bucket import Bucket
@@ -154,7 +155,7 @@ def _apply(plan: RecoveryPlan, scratch: Target, keyring: Keyring | None) -> list
     with scratch.session() as connection:
         query(connection, f"SET GLOBAL {workers} = %s", [SETTINGS[workers]])
         query(connection, "SET GLOBAL group_replication_transaction_size_limit = 0")
-    withheld = replay(scratch.host, scratch.credentials, plan, keyring)
+    withheld = replay_on_scratch(scratch, partial(replay, scratch.host, scratch.credentials, plan, keyring))
     return [
         f"A recovery leaves out {gtid}: it changes {', '.join(users)} together with one of the cluster's own accounts."
         for gtid, users in withheld.items()

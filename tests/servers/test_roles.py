@@ -35,6 +35,8 @@ WHO = {
     "backup/operator_job.py": [BACKUPS],
     "prune_backups/step.py": [BACKUPS],
     "restore/step.py": [RUNBOOKS, VERIFICATIONS],
+    "restore/stranded_servers.py": [RUNBOOKS, VERIFICATIONS],
+    "restore/live_source.py": [RUNBOOKS],
     "restore/cloning.py": [RUNBOOKS],
     "schedules/start_for_clusters.py": [SCHEDULES],
     "verify_backup/checks.py": [VERIFICATIONS],

@@ -204,6 +204,7 @@ spec:
             {name="invisible-key", kind="boolean", allowed={"true", "false"}},
             {name="accept-missing", kind="boolean", allowed={"true", "false"}},
             {name="parallel", kind="integer", least=1, most=32},
+            {name="keep-events-disabled", kind="boolean", allowed={"true", "false"}},
             {name="until", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%:%.%+% %-", first="A-Za-z0-9%:%.%+% %-", last="A-Za-z0-9%:%.%+% %-", longest=60, pattern="[A-Za-z0-9:.+ -][A-Za-z0-9:.+ -]*[A-Za-z0-9:.+ -], at most 60 characters"},
             {name="until-gtid", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%:%,% %-", first="A-Za-z0-9%_%:%,% %-", last="A-Za-z0-9%_%:%,% %-", longest=4000, pattern="[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
             {name="before-gtid", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%:%,% %-", first="A-Za-z0-9%_%:%,% %-", last="A-Za-z0-9%_%:%,% %-", longest=4000, pattern="[A-Za-z0-9_:, -][A-Za-z0-9_:, -]*[A-Za-z0-9_:, -], at most 4000 characters"},
@@ -222,7 +223,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "restore-" .. tostring(keys[1]) or ""
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["from-cluster"]="", ["create"]="boolean", ["schemas"]="names", ["tables"]="names", ["invisible-key"]="boolean", ["accept-missing"]="boolean", ["parallel"]="number", ["until"]="", ["until-gtid"]="", ["before-gtid"]="", ["skip-gtid"]="", ["servers"]="number", ["routers"]="number", ["version"]="version", ["storage"]="size", ["timeout-seconds"]="seconds", ["clone"]="choice"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["from-cluster"]="", ["create"]="boolean", ["schemas"]="names", ["tables"]="names", ["invisible-key"]="boolean", ["accept-missing"]="boolean", ["parallel"]="number", ["keep-events-disabled"]="boolean", ["until"]="", ["until-gtid"]="", ["before-gtid"]="", ["skip-gtid"]="", ["servers"]="number", ["routers"]="number", ["version"]="version", ["storage"]="size", ["timeout-seconds"]="seconds", ["clone"]="choice"})
     - name: rolling-restart
       eventName: rolling-restart
       eventSourceName: runbooks
@@ -1507,7 +1508,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: webhook
                 data:
-                  defaults: '{"from-cluster": "", "create": "false", "schemas": "", "tables": "", "invisible-key": "false", "accept-missing": "false", "parallel": "4", "until": "", "until-gtid": "", "before-gtid": "", "skip-gtid": "", "servers": "3", "routers": "2", "version": "", "storage": "5Gi", "timeout-seconds": "600", "clone": "auto"}'
+                  defaults: '{"from-cluster": "", "create": "false", "schemas": "", "tables": "", "invisible-key": "false", "accept-missing": "false", "parallel": "4", "keep-events-disabled": "false", "until": "", "until-gtid": "", "before-gtid": "", "skip-gtid": "", "servers": "3", "routers": "2", "version": "", "storage": "5Gi", "timeout-seconds": "600", "clone": "auto"}'
                   template: restore
       rateLimit:
         requestsPerUnit: 5
@@ -1567,50 +1568,55 @@ spec:
                 value: "4"
             - dest: spec.arguments.parameters.9.value
               src:
-                dataKey: body.until
+                dataKey: body.keep-events-disabled
                 dependencyName: restore
-                value: ''
+                value: "false"
             - dest: spec.arguments.parameters.10.value
               src:
-                dataKey: body.until-gtid
+                dataKey: body.until
                 dependencyName: restore
                 value: ''
             - dest: spec.arguments.parameters.11.value
               src:
-                dataKey: body.before-gtid
+                dataKey: body.until-gtid
                 dependencyName: restore
                 value: ''
             - dest: spec.arguments.parameters.12.value
               src:
-                dataKey: body.skip-gtid
+                dataKey: body.before-gtid
                 dependencyName: restore
                 value: ''
             - dest: spec.arguments.parameters.13.value
               src:
+                dataKey: body.skip-gtid
+                dependencyName: restore
+                value: ''
+            - dest: spec.arguments.parameters.14.value
+              src:
                 dataKey: body.servers
                 dependencyName: restore
                 value: "3"
-            - dest: spec.arguments.parameters.14.value
+            - dest: spec.arguments.parameters.15.value
               src:
                 dataKey: body.routers
                 dependencyName: restore
                 value: "2"
-            - dest: spec.arguments.parameters.15.value
+            - dest: spec.arguments.parameters.16.value
               src:
                 dataKey: body.version
                 dependencyName: restore
                 value: ''
-            - dest: spec.arguments.parameters.16.value
+            - dest: spec.arguments.parameters.17.value
               src:
                 dataKey: body.storage
                 dependencyName: restore
                 value: "5Gi"
-            - dest: spec.arguments.parameters.17.value
+            - dest: spec.arguments.parameters.18.value
               src:
                 dataKey: body.timeout-seconds
                 dependencyName: restore
                 value: "600"
-            - dest: spec.arguments.parameters.18.value
+            - dest: spec.arguments.parameters.19.value
               src:
                 dataKey: body.clone
                 dependencyName: restore
@@ -1639,6 +1645,7 @@ spec:
                     - name: invisible-key
                     - name: accept-missing
                     - name: parallel
+                    - name: keep-events-disabled
                     - name: until
                     - name: until-gtid
                     - name: before-gtid

@@ -62,6 +62,12 @@ spec:
       - name: parallel
         description: Number of connections that load rows.
         value: "4"
+      - name: keep-events-disabled
+        description: Restore scheduled events disabled, so that none of them deletes or changes the restored rows.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
       - name: until
         description: 'Point in time: replay the binlog archive up to this time, with its zone (2026-12-18T10:00:00+09:00), or latest: to its end. backup=latest then means the newest backup before that.'
         value: ''
@@ -84,7 +90,7 @@ spec:
         description: 'New cluster: mySQL version. Empty: the version of the server that was backed up.'
         value: ''
       - name: mycnf
-        description: 'New cluster: server settings of a new cluster: name=value, separated by semicolons. Empty: the defaults.'
+        description: 'New cluster: server settings of a new cluster: name=value, separated by semicolons. They are added to the backup''s.'
         value: ''
       - name: storage
         description: 'New cluster: volume size of each server in a new cluster.'
@@ -175,6 +181,7 @@ spec:
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
           - "--servers={{inputs.parameters.servers}}"
           - "--clone={{inputs.parameters.clone}}"
+          - "--mycnf={{inputs.parameters.mycnf}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -315,6 +322,7 @@ spec:
           - name: skip-gtid
           - name: servers
           - name: clone
+          - name: mycnf
       outputs:
         parameters:
           - name: found
@@ -332,6 +340,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/servers
+          - name: mycnf
+            description: 'Settings for deploy-cluster: as asked for, and those of the backup''s server.'
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/mycnf
       retryStrategy:
         backoff:
           duration: "2s"
@@ -457,6 +470,7 @@ spec:
           - "--before-gtid={{inputs.parameters.before-gtid}}"
           - "--skip-gtid={{inputs.parameters.skip-gtid}}"
           - "--grow-to={{inputs.parameters.grow-to}}"
+          - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -599,6 +613,7 @@ spec:
           - name: before-gtid
           - name: skip-gtid
           - name: grow-to
+          - name: keep-events-disabled
       outputs:
         parameters:
           - name: backup
@@ -698,11 +713,17 @@ spec:
               default: ''
               path: /tmp/outputs/next-committed
           - name: disabled-events
-            description: 'Events that were created or altered after the backup: enable them with ALTER EVENT.'
+            description: 'Events that are disabled on request, or because they changed after the backup: enable them with ALTER EVENT.'
             globalName: disabled-events
             valueFrom:
               default: ''
               path: /tmp/outputs/disabled-events
+          - name: prepared-xa
+            description: XA transactions that are prepared and hold row locks, each with the statements that end it.
+            globalName: prepared-xa
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/prepared-xa
       retryStrategy:
         backoff:
           duration: "2s"
@@ -740,6 +761,8 @@ spec:
                   value: '{{workflow.parameters.servers}}'
                 - name: clone
                   value: '{{workflow.parameters.clone}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
             template: find-backup
             when: '{{workflow.parameters.create}} == true'
         - - name: deploy-cluster
@@ -754,7 +777,7 @@ spec:
                 - name: version
                   value: '{{steps.find-backup.outputs.parameters.version}}'
                 - name: mycnf
-                  value: '{{workflow.parameters.mycnf}}'
+                  value: '{{steps.find-backup.outputs.parameters.mycnf}}'
                 - name: storage
                   value: '{{workflow.parameters.storage}}'
                 - name: environment
@@ -802,6 +825,8 @@ spec:
                   value: '{{workflow.parameters.skip-gtid}}'
                 - name: grow-to
                   value: '{{workflow.parameters.servers}}'
+                - name: keep-events-disabled
+                  value: '{{workflow.parameters.keep-events-disabled}}'
             template: restore-backup
   volumes:
     - name: tiphys-scratch

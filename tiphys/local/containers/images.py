@@ -47,7 +47,8 @@ def launch(container: dict[str, Any], pod: dict[str, Any], mounts: dict[str, Pat
         return replace(_helper("router_start", pod, home, str(container["image"])), note=chosen.note)
     data = _mount(mounts, container, "/var/lib/mysql")
     if any(item["name"] == "MYSQL_INITIALIZE_ONLY" for item in container.get("env") or []):
-        return _helper("initmysql", pod, home, str(data), str(container["image"]))
+        init = _helper("initmysql", pod, home, str(data), str(container["image"]))
+        return replace(init, env={**init.env, "MYSQL_CONFIG_FOLDER": str(mounts.get("/etc/my.cnf.d", ""))})
     return replace(_server(chosen.mysql, container, pod, mounts, home), note=chosen.note)
 
 

@@ -16,6 +16,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from tiphys.local.mysql import debian_packages
@@ -138,14 +139,15 @@ def _fetch(progress: Report) -> None:
         shutil.rmtree(part, ignore_errors=True)
 
 
-def data_template(progress: Report = silent, mysql: MySQL | None = None) -> Path:
+def data_template(progress: Report = silent, mysql: MySQL | None = None, settings: Sequence[str] = ()) -> Path:
     """Return a data folder as ``mysqld --initialize-insecure`` makes it, of `mysql` or else the found one.
 
     It is made once for each version. Members start from a copy of it (`copy_data`): it has user ``root@localhost``
     without a password and no ``auto.cnf``, so every copy gets a server UUID of its own.
     """
     mysql = mysql or ensure(progress)
-    target = cache_folder() / "mysql-data" / f"{mysql.version}-{mysql.origin}"
+    target = cache_folder() / "mysql-data" / "-".join([mysql.version, mysql.origin, *settings])
+    options = [*mysql.server_options, *(f"--{each}" for each in settings)]
     if target.is_dir():
         return target
     with locked(cache_folder() / "mysql-data.lock"):
@@ -156,9 +158,7 @@ def data_template(progress: Report = silent, mysql: MySQL | None = None) -> Path
         with tempfile.TemporaryDirectory(dir=target.parent, prefix="part-") as work:
             data = Path(work) / "data"
             completed = subprocess.run(
-                mysql.command(
-                    "mysqld", "--no-defaults", *mysql.server_options, "--initialize-insecure", f"--datadir={data}"
-                ),
+                mysql.command("mysqld", "--no-defaults", *options, "--initialize-insecure", f"--datadir={data}"),
                 capture_output=True,
                 text=True,
                 env={**os.environ, **mysql.environment},
@@ -172,19 +172,20 @@ def data_template(progress: Report = silent, mysql: MySQL | None = None) -> Path
     return target
 
 
-def copy_data(target: Path, mysql: MySQL | None = None) -> None:
+def copy_data(target: Path, mysql: MySQL | None = None, settings: Sequence[str] = ()) -> None:
     """Copy the data template into the folder `target`, whole or not at all.
 
     Args:
         target: the new member's data folder; it must be missing or empty.
         mysql: whose it is to be; the found one where None.
+        settings: those that are fixed at initialization, as ``name=value``.
 
     Raises:
         FileExistsError: `target` holds files.
     """
     if target.is_dir() and any(target.iterdir()):
         raise FileExistsError(f"{target} is not empty: a data folder is only made in an empty one")
-    template = data_template(mysql=mysql)
+    template = data_template(mysql=mysql, settings=settings)
     target.parent.mkdir(parents=True, exist_ok=True)
     part = Path(tempfile.mkdtemp(dir=target.parent, prefix=f".{target.name}.part-"))
     try:
