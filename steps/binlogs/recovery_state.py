@@ -26,6 +26,9 @@ class RecoveryState:
         skipped: the GTID set that empty transactions stand in for.
         missing: changes of accounts that were not replayed.
         done: whether it has ended.
+        persisted: the names in `settings` that were persisted before.
+        source_values: the source's values of variables that the cluster has only during the recovery.
+        disabled: the events that it disabled on request.
     """
 
     backup: str
@@ -35,6 +38,9 @@ class RecoveryState:
     skipped: str = ""
     missing: list[str] = field(default_factory=list)
     done: bool = False
+    persisted: list[str] = field(default_factory=list)
+    source_values: dict[str, str] = field(default_factory=dict)
+    disabled: list[str] = field(default_factory=list)
 
     def save(self, primary: Any) -> None:
         """Write it."""

@@ -36,6 +36,8 @@ WHO = {
     "prune_backups/step.py": [BACKUPS],
     "restore/step.py": [RUNBOOKS, VERIFICATIONS],
     "restore/source_cluster.py": [RUNBOOKS],
+    "restore/stranded_servers.py": [RUNBOOKS, VERIFICATIONS],
+    "restore/live_source.py": [RUNBOOKS],
     "restore/cloning.py": [RUNBOOKS],
     "schedules/start_for_clusters.py": [SCHEDULES],
     "verify_backup/checks.py": [VERIFICATIONS],
