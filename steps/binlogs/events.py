@@ -167,6 +167,23 @@ class BinlogReader:
         return data
 
 
+def event_body(event: Event, checksum_bytes: int) -> bytes:
+    """Return all of an event between its header and its checksum."""
+    data = b"".join([event.data, *event.rest])
+    return data[HEADER.size : len(data) - checksum_bytes]
+
+
+def new_event(like: Event, body: bytes, checksum_bytes: int) -> Event:
+    """Return an event with the header of `like` and another body. Its checksum is left as zeros."""
+    seconds, kind, server, _, position, flags = HEADER.unpack_from(like.data)
+    length = HEADER.size + len(body) + checksum_bytes
+    data, checksum = HEADER.pack(seconds, kind, server, length, position, flags) + body, bytes(checksum_bytes)
+    if len(data) <= CHUNK_BYTES:
+        return Event(data + checksum)
+    first, *rest = (data[at : at + CHUNK_BYTES] for at in range(0, len(data), CHUNK_BYTES))
+    return Event(first, iter([*rest, checksum]))
+
+
 def packed_integer(data: bytes, at: int) -> tuple[int, int]:
     """Return the protocol's length-encoded integer at an offset, and the offset behind it."""
     if data[at] < 252:

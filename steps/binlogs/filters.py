@@ -5,51 +5,23 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from steps.binlogs.sql.accounts import parse_account_change
+from steps.binlogs.sql.statement import parse
 from steps.dumps.name_pattern import NamePattern
 from steps.dumps.server_schema import SYSTEM_SCHEMAS
-
-_TOKEN = re.compile(
-    r"""/\*!\d*|\*/|/\*.*?\*/|(?:--\s|\#)[^\n]*|('(?:[^'\\]|\\.|'')*'|"(?:[^"\\]|\\.|"")*"|`(?:[^`]|``)*`|[\w$]+|\S)""",
-    re.DOTALL,
-)
-"""A comment, or as its group a quoted text, a word or a sign."""
-_ACCOUNTS_FOLLOW = {
-    ("CREATE", "USER"): "USER",
-    ("ALTER", "USER"): "USER",
-    ("DROP", "USER"): "USER",
-    ("RENAME", "USER"): "USER",
-    ("SET", "PASSWORD"): "FOR",
-    ("SET", "DEFAULT"): "TO",
-    ("GRANT",): "TO",
-    ("REVOKE",): "FROM",
-}
-"""How a statement about accounts begins, and the word before their list."""
 
 
 def changed_users(sql: str) -> list[str]:
     """Return the user names of the accounts that a statement changes; none for any other statement."""
-    tokens = (match[1] for match in _TOKEN.finditer(sql) if match[1])
-    start = (next(tokens, "").upper(), next(tokens, "").upper())
-    keyword = _ACCOUNTS_FOLLOW.get(start) or _ACCOUNTS_FOLLOW.get(start[:1])
-    if keyword is None or (keyword != start[1] and keyword not in map(str.upper, tokens)):
-        return []
-    users, expected = [], True
-    for token in tokens:
-        word = token.upper()
-        if expected and word not in ("IF", "NOT", "EXISTS"):
-            users.append(token[1:-1] if token[0] in "'\"`" else token)
-            expected = False
-        elif word == "ROLE":  # a list of roles follows
-            break
-        elif word in (",", "TO"):
-            expected = True
-    return users
+    change = parse_account_change(parse(sql))
+    return [account.user for account in change.accounts] if change else []
 
 
 def ignored_tables(exclude: Iterable[str]) -> list[str]:
     """Return the patterns of REPLICATE_WILD_IGNORE_TABLE for a backup that was made with `exclude`.
 
-    The schema mysql is not among them: the server would take that for all accounts and routines.
+    The schema mysql is not among them: the server would take that for all accounts and routines. A replay does not
+    use these filters, because the server drops a whole statement if one of its tables matches.
     """
     globs = [f"{schema}.*" for schema in SYSTEM_SCHEMAS if schema != "mysql"]
     for text in exclude:

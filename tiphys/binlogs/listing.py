@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from steps.binlogs.documents import iso
+from steps.binlogs.rows import ROW_EVENTS
 from steps.dumps.name_pattern import suggestion
-from tiphys.binlogs.rows import ROW_EVENTS
 from tiphys.binlogs.shortlist import Omitted, Shortlist
 from tiphys.binlogs.summary import Change, Summary
 from tiphys.binlogs.text import counted, wrap

@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-import io
 import re
-from collections import deque
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import IO, NamedTuple, cast
+from typing import NamedTuple
 
-import zstandard
-
-from steps.binlogs.events import HEADER, PAYLOAD, QUERY, BinlogReader, Event, Transaction, payload_header
+from steps.binlogs.events import QUERY, BinlogReader, Transaction
+from steps.binlogs.payload import plain_events
+from steps.binlogs.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, count_rows, read_table_map
+from steps.binlogs.sql.query_event import read_query
 from steps.mysql.gtid import Gtid
-from tiphys.binlogs.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, EventBody, TableMap, count_rows, read_table_map
 from tiphys.binlogs.statements import Name, classify, without_credentials
 
 STATEMENT_CHARACTERS = 8192
@@ -50,13 +47,8 @@ class Summary:
 def summarize(transaction: Transaction, reader: BinlogReader, history: str) -> Summary:
     """Read the events of the transaction that `reader` has just yielded."""
     summary = Summary(transaction.gtid, transaction.committed, history)
-    _add_events(summary, transaction.events, reader)
-    return summary
-
-
-def _add_events(summary: Summary, events: Iterator[Event], reader: BinlogReader) -> None:
     tables: dict[bytes, TableMap] = {}
-    for event in events:
+    for event in plain_events(transaction.events, reader.checksum_bytes):
         code = event.type
         if code == TABLE_MAP:
             tables[event.data[TABLE_ID]] = read_table_map(event, reader.checksum_bytes)
@@ -65,9 +57,9 @@ def _add_events(summary: Summary, events: Iterator[Event], reader: BinlogReader)
             before, rows = summary.changes.get(change, 0), count_rows(event, table, reader.checksum_bytes)
             summary.changes[change] = None if before is None or rows is None else before + rows
         elif code == QUERY:
-            _add_statement(summary, *reader.statement(event))
-        elif code == PAYLOAD:
-            _add_events(summary, *_decompress(event, reader.checksum_bytes))
+            query = read_query(event, reader.checksum_bytes, whole=False)
+            _add_statement(summary, query.schema, query.readable)
+    return summary
 
 
 def _add_statement(summary: Summary, schema: str, sql: str) -> None:
@@ -77,19 +69,3 @@ def _add_statement(summary: Summary, schema: str, sql: str) -> None:
     summary.changes |= {Change(kind, name): None for name in names or [Name()]}
     text = "; ".join(filter(None, [summary.statement, without_credentials(sql)]))
     summary.statement = text if len(text) <= STATEMENT_CHARACTERS else text[:STATEMENT_CHARACTERS] + "..."
-
-
-def _decompress(payload: Event, checksum_bytes: int) -> tuple[Iterator[Event], BinlogReader]:
-    """Return the events inside a compressed transaction, which have no checksums, and their reader."""
-    body = EventBody(payload, payload_header(payload)[1], checksum_bytes)
-    plain = zstandard.ZstdDecompressor().stream_reader(cast(IO[bytes], body), read_across_frames=True, closefd=False)
-    file = io.BufferedReader(cast(io.RawIOBase, plain))
-    reader = BinlogReader(file.read)
-
-    def events() -> Iterator[Event]:
-        while header := file.read(HEADER.size):
-            event, _ = reader.read_event(header)
-            yield event
-            deque(event.rest, maxlen=0)
-
-    return events(), reader

@@ -1,4 +1,4 @@
-"""Counts the rows of row events. An event does not store their number, so each value has to be stepped over.
+"""Reads table map events, and counts the rows of row events by stepping over each value.
 
 Layouts: `rows_event.h` and `calc_field_size()` in `libs/mysql/binlog/event` of MySQL's source.
 """
@@ -8,17 +8,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice
+from operator import length_hint
 from typing import NamedTuple
 
 from steps.binlogs.events import HEADER, Event, packed_integer
 
-TABLE_MAP, _FIRST_V2_EVENT, _PARTIAL_UPDATE = 19, 30, 39
+TABLE_MAP, _FIRST_V2_EVENT, PARTIAL_UPDATE = 19, 30, 39
 ROW_EVENTS = {23: "insert", 24: "update", 25: "delete", 30: "insert", 31: "update", 32: "delete", 39: "update"}
 TABLE_ID = slice(HEADER.size, HEADER.size + 6)
 _BODY = TABLE_ID.stop + 2
 
 _FLOAT, _DOUBLE, _VARCHAR, _BIT, _TYPED_ARRAY = 4, 5, 15, 16, 20
-_VECTOR, _JSON, _DECIMAL, _ENUM, _SET, _BLOB, _STRING, _GEOMETRY = 242, 245, 246, 247, 248, 252, 254, 255
+_VECTOR, JSON, _DECIMAL, _ENUM, _SET, _BLOB, _STRING, _GEOMETRY = 242, 245, 246, 247, 248, 252, 254, 255
 _FIXED_BYTES = {1: 1, 2: 2, 3: 4, 6: 0, 7: 4, 8: 8, 9: 3, 10: 3, 11: 3, 12: 8, 13: 1, 14: 3}
 """Types without metadata: integers, dates, and times in their old format."""
 _TEMPORAL_BYTES = {17: 4, 18: 5, 19: 3}
@@ -33,12 +34,31 @@ class Width(NamedTuple):
 
 
 class TableMap(NamedTuple):
-    """The table that row events refer to; `columns` is None if one has a type that is unknown here."""
+    """The table that row events refer to.
+
+    Attributes:
+        schema: The table's schema.
+        table: The table's name.
+        columns: The width of each column; None if one has a type that is unknown here.
+        json_columns: The number of JSON columns.
+        types: The type code of each column.
+        metadata: The metadata of each column, such as its length.
+    """
 
     schema: str
     table: str
     columns: tuple[Width, ...] | None
     json_columns: int
+    types: bytes = b""
+    metadata: tuple[bytes, ...] = ()
+
+    @property
+    def real_types(self) -> list[int]:
+        """The type codes, with those of ENUM and SET columns, which are logged as strings."""
+        return [
+            metadata[0] if code == _STRING and metadata[0] in (_ENUM, _SET) else code
+            for code, metadata in zip(self.types, self.metadata, strict=False)
+        ]
 
 
 class EventBody:
@@ -89,7 +109,7 @@ def count_rows(event: Event, table: TableMap, checksum_bytes: int) -> int | None
     ]
     if not any(image.null_bytes for image in images):  # a minimal image of nothing but defaults
         return 1
-    rows, partial = 0, event.type == _PARTIAL_UPDATE
+    rows, partial = 0, event.type == PARTIAL_UPDATE
     while body.remaining > 0:
         for is_after_image, image in enumerate(images):
             if partial and is_after_image and body.integer(1):
@@ -134,19 +154,30 @@ def _parse_table_map(body: bytes) -> TableMap:
         fields.append(body[at : at + length])
         at += length + terminator
     schema, table, types, metadata = fields
-    unread = iter(metadata)
+    names = schema.decode(errors="replace"), table.decode(errors="replace")
+    unread, widths, parts = iter(metadata), [], []
     try:
-        columns = tuple([_width(code, unread) for code in types])
+        for code in types:
+            start = len(metadata) - length_hint(unread)
+            widths.append(_width(code, unread))
+            parts.append(metadata[start : len(metadata) - length_hint(unread)])
     except (KeyError, StopIteration):
-        columns = None
-    return TableMap(schema.decode(errors="replace"), table.decode(errors="replace"), columns, types.count(_JSON))
+        return TableMap(*names, None, types.count(JSON), types)
+    return TableMap(*names, tuple(widths), types.count(JSON), types, tuple(parts))
+
+
+def empty_metadata(code: int) -> bytes:
+    """Return as many zeros as the metadata of a column type has bytes."""
+    if code in (_VARCHAR, _BIT, _DECIMAL, _STRING, _ENUM, _SET):
+        return bytes(2)
+    return bytes(code not in _FIXED_BYTES)
 
 
 def _width(code: int, metadata: Iterator[int]) -> Width:
     """Return the width of a column type, and consume its metadata."""
     if code in (_FLOAT, _DOUBLE):
         return Width(next(metadata))
-    if code in (_BLOB, _JSON, _GEOMETRY, _VECTOR):
+    if code in (_BLOB, JSON, _GEOMETRY, _VECTOR):
         return Width(prefix=next(metadata))
     if code in _TEMPORAL_BYTES:
         return Width(_TEMPORAL_BYTES[code] + (next(metadata) + 1) // 2)
@@ -156,7 +187,7 @@ def _width(code: int, metadata: Iterator[int]) -> Width:
         else:
             _width(element, metadata)
         return Width(prefix=4)
-    if code not in (_VARCHAR, _BIT, _DECIMAL, _STRING):
+    if code not in (_VARCHAR, _BIT, _DECIMAL, _STRING, _ENUM, _SET):
         return Width(_FIXED_BYTES[code])
     first, second = next(metadata), next(metadata)
     if code == _VARCHAR:

@@ -1,0 +1,96 @@
+"""Parses statements about accounts and privileges."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from steps.binlogs.sql.statement import Statement
+from steps.binlogs.sql.tokens import Cursor, Name
+from steps.mysql.connection import quoted
+
+_ACCOUNTS_FOLLOW = {"PASSWORD": "FOR", "DEFAULT": "TO", "GRANT": "TO", "REVOKE": "FROM"}
+"""For SET PASSWORD, SET DEFAULT ROLE, GRANT and REVOKE: the word before the list of accounts."""
+
+
+class Account(NamedTuple):
+    """A user or a role."""
+
+    user: str
+    host: str = "%"
+
+    def __str__(self) -> str:
+        return self.user if self.host == "%" else f"{self.user}@{self.host}"
+
+    @property
+    def sql(self) -> str:
+        """The account as SQL names it."""
+        return "@".join(map(quoted, self))
+
+
+@dataclass
+class AccountChange:
+    """What a statement does to accounts.
+
+    Attributes:
+        accounts: The accounts that it changes. RENAME USER has the old and the new name of each.
+        roles: The roles that it grants, revokes or makes a default.
+        privileges: The privileges that it grants or revokes, such as ``CREATE VIEW``.
+        on_columns: Whether one of them is limited to columns.
+        on: The table or program that they are about; None for a schema or the whole server.
+        on_kind: TABLE, or the kind of program.
+    """
+
+    accounts: list[Account]
+    roles: list[Account] = field(default_factory=list)
+    privileges: set[str] = field(default_factory=set)
+    on_columns: bool = False
+    on: Name | None = None
+    on_kind: str = "TABLE"
+
+
+def parse_account_change(statement: Statement) -> AccountChange | None:
+    """Return what a statement does to accounts; None if it is about something else."""
+    body = statement.body.rest()
+    if statement.kind in ("USER", "ROLE"):
+        return _read_account_list(body)
+    kind = body.take().word if statement.verb == "SET" else statement.verb
+    if kind not in _ACCOUNTS_FOLLOW:
+        return None
+    body.accept("ROLE")
+    if body.peek().word == "IF":
+        body.skip_to("EXISTS")
+    start, found = body.at, body.skip_to("ON", _ACCOUNTS_FOLLOW[kind])
+    granted, change = list(Cursor(body.tokens[start : body.at - 1]).split()), AccountChange([])
+    if found == "ON" or kind == "REVOKE" and granted and granted[0].peek().word == "ALL":
+        change.on_columns = any(token.word == "(" for one in granted for token in one.tokens)
+        change.privileges = {" ".join(token.word for token in one.tokens) for one in granted}
+    else:
+        change.roles = [_read_account(one) for one in granted if one.peek().word not in ("ALL", "NONE")]
+    if found == "ON":
+        change.on_kind = body.accept("TABLE", "PROCEDURE", "FUNCTION", "LIBRARY") or "TABLE"
+        name = body.name()
+        change.on = name if body.peek(-1).word != "*" and "PROXY" not in change.privileges else None
+        body.skip_to(_ACCOUNTS_FOLLOW[kind])
+    change.accounts = _read_account_list(body).accounts
+    return change
+
+
+def _read_account_list(body: Cursor) -> AccountChange:
+    change = AccountChange([_read_account(body)] if body else [])
+    found = change.accounts
+    while word := body.skip_to(",", "TO", "ROLE"):
+        found = change.roles if word == "ROLE" else found
+        if body.peek().word not in ("ALL", "NONE"):
+            found.append(_read_account(body))
+    return change
+
+
+def _read_account(body: Cursor) -> Account:
+    user = body.take().value
+    if not body.accept("@"):
+        return Account(user)
+    host = body.take().value
+    while body.peek().word == ".":  # an unquoted address
+        host += body.take().value + body.take().value
+    return Account(user, host.lower())

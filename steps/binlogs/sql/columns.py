@@ -1,0 +1,139 @@
+"""Parses column definitions, as far as they decide how a value is stored in a row event."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from steps.binlogs.sql.tokens import Cursor
+
+_TEXTS = ("TINYTEXT", "TEXT", "MEDIUMTEXT", "LONGTEXT", "LONG")
+_GEOMETRIES = ("GEOMETRY", "POINT", "LINESTRING", "POLYGON", "GEOMETRYCOLLECTION", "GEOMCOLLECTION")
+_TYPES = {
+    1: ("TINYINT", "INT1", "BOOL", "BOOLEAN"),
+    2: ("SMALLINT", "INT2"),
+    3: ("INT", "INTEGER", "INT4"),
+    4: ("FLOAT", "FLOAT4"),
+    5: ("DOUBLE", "REAL", "FLOAT8"),
+    8: ("BIGINT", "INT8", "SERIAL"),
+    9: ("MEDIUMINT", "MIDDLEINT", "INT3"),
+    10: ("DATE",),
+    13: ("YEAR",),
+    15: ("VARCHAR", "VARCHARACTER", "NVARCHAR", "VARBINARY"),
+    16: ("BIT",),
+    17: ("TIMESTAMP",),
+    18: ("DATETIME",),
+    19: ("TIME",),
+    242: ("VECTOR",),
+    245: ("JSON",),
+    246: ("DECIMAL", "DEC", "NUMERIC", "FIXED"),
+    247: ("ENUM",),
+    248: ("SET",),
+    252: (*_TEXTS, "TINYBLOB", "BLOB", "MEDIUMBLOB", "LONGBLOB"),
+    254: ("CHAR", "CHARACTER", "NCHAR", "BINARY"),
+    255: (*_GEOMETRIES, "MULTIPOINT", "MULTILINESTRING", "MULTIPOLYGON"),
+}
+"""The SQL types of each type code in a table map event."""
+_CODES = {word: code for code, words in _TYPES.items() for word in words}
+_WIDTH_IS_COSMETIC = frozenset({1, 2, 3, 8, 9, 13})
+_WITH_CHARSET = frozenset({*_TEXTS, "VARCHAR", "VARCHARACTER", "CHAR", "CHARACTER"})
+_CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
+_MAX_FLOAT_PRECISION = 24
+
+
+@dataclass(frozen=True, slots=True)
+class Column:
+    """A column of a table.
+
+    Attributes:
+        id: Identifies the column within its table, also after a rename or a change of type.
+        name: The name in lowercase.
+        code: The type code in a table map event; 0 for an unknown type.
+        details: Length, labels, signedness and generating expression.
+        charset: The character set; None if the type has none, empty if it is the table's unknown default.
+        nullable: Whether it takes NULL.
+        constant_default: Whether it has a default that is not an expression or the current time.
+        computed_default: Whether it has one that is.
+        generated: Whether it is a generated column.
+        auto_increment: Whether it has AUTO_INCREMENT.
+        on_update: Whether it has ON UPDATE CURRENT_TIMESTAMP.
+    """
+
+    id: str
+    name: str
+    code: int
+    details: tuple[str, ...] = ()
+    charset: str | None = None
+    nullable: bool = True
+    constant_default: bool = False
+    computed_default: bool = False
+    generated: bool = False
+    auto_increment: bool = False
+    on_update: bool = False
+
+    @property
+    def storage(self) -> tuple[object, ...]:
+        """A value that is equal for two columns if the same bytes mean the same in both."""
+        return self.code, self.details, self.charset, self.nullable
+
+    @property
+    def can_be_omitted(self) -> bool:
+        """Whether a row event without this column gives it the value that an INSERT without it would."""
+        has_value = self.nullable or self.constant_default
+        return has_value and not (self.computed_default or self.generated or self.auto_increment)
+
+
+def read_column(cursor: Cursor, column_id: str, table_charset: str) -> Column:
+    """Read a column's name and definition."""
+    name = cursor.take().value.lower()
+    national = bool(cursor.accept("NATIONAL"))
+    word = cursor.take().word
+    if word in ("CHAR", "CHARACTER", "NCHAR") and cursor.accept("VARYING", "VARCHAR"):
+        word = "VARCHAR"
+    code, details = _CODES.get(word, 0), [token.value for token in cursor.group().tokens]
+    if word == "FLOAT" and len(details) == 1 and int(details[0]) > _MAX_FLOAT_PRECISION:
+        code = _CODES["DOUBLE"]
+    if code in _WIDTH_IS_COSMETIC:
+        details = []
+    elif word in _TYPES[_CODES["BLOB"]] or word in ("BINARY", "VARBINARY", "NCHAR", "NVARCHAR"):
+        details.append(word)
+    words = attribute_words(cursor)
+    expression = cursor.rest()
+    if generated := bool(expression.skip_to("AS")):
+        details += [token.value.lower() for token in expression.group().tokens]
+    if word == "SERIAL" or "UNSIGNED" in words or "ZEROFILL" in words:
+        details.append("UNSIGNED")
+    pairs = set(zip(words, words[1:], strict=False))
+    serial = word == "SERIAL" or ("SERIAL", "DEFAULT") in pairs
+    computed = any(("DEFAULT", value) in pairs for value in ("(", *_CURRENT_TIME))
+    charset = "utf8mb3" if national else read_charset(cursor.rest()) or table_charset
+    return Column(
+        id=column_id,
+        name=name,
+        code=code,
+        details=tuple(details),
+        charset=charset if word in _WITH_CHARSET else None,
+        nullable=not serial and ("NOT", "NULL") not in pairs,
+        constant_default="DEFAULT" in words and not computed and ("DEFAULT", "NULL") not in pairs,
+        computed_default=computed,
+        generated=generated,
+        auto_increment=serial or "AUTO_INCREMENT" in words,
+        on_update=any(("UPDATE", value) in pairs for value in _CURRENT_TIME),
+    )
+
+
+def attribute_words(cursor: Cursor) -> list[str]:
+    """Return the remaining words of a column definition outside of parentheses, without its position."""
+    rest, words = cursor.rest(), []
+    while rest and rest.peek().word not in ("AFTER", "PARTITION"):
+        words.append(rest.peek().word)
+        rest.skip()
+    return words
+
+
+def read_charset(cursor: Cursor) -> str:
+    """Return the character set that a CHARACTER SET or COLLATE clause names; empty if there is no such clause."""
+    if cursor.skip_to("CHARSET", "CHARACTER", "COLLATE"):
+        cursor.accept("SET")
+        cursor.accept("=")
+    name = cursor.take().value.lower().partition("_")[0]
+    return {"utf8": "utf8mb3", "default": ""}.get(name, name)
