@@ -7,14 +7,17 @@ import threading
 import time
 from collections import deque
 from collections.abc import Iterable, Iterator
+from contextlib import closing
 from itertools import chain, islice
 from zlib import crc32
 
 from steps.binlogs.documents import Piece
 from steps.binlogs.events import CHECKSUM_BYTES, HEADER, MAGIC, QUERY, ROTATE, BinlogReader, Event
 from steps.binlogs.filters import changed_users
-from steps.binlogs.piece_file import open_piece
+from steps.binlogs.impact.editor import edit_transaction
+from steps.binlogs.impact.script import Position, Script
 from steps.binlogs.plan import RecoveryPlan
+from steps.binlogs.prefetch import open_pieces
 from steps.binlogs.protocol import SERVER_ID
 from steps.dumps.encryption import Keyring
 from steps.dumps.server_schema import Selection
@@ -34,6 +37,7 @@ class ArchiveFeed:
         plan: what to give.
         keyring: decrypts the pieces.
         administrator: the replica's root account, which no archived statement may change.
+        script: the edits that make the events fit the replica; by default they are sent as they are.
 
     Attributes:
         applied: what the replica has executed; its watcher keeps this up to date.
@@ -41,8 +45,10 @@ class ArchiveFeed:
         ended: set by the watcher to end the feed.
     """
 
-    def __init__(self, plan: RecoveryPlan, keyring: Keyring | None, administrator: str) -> None:
-        self._plan, self._keyring = plan, keyring
+    def __init__(
+        self, plan: RecoveryPlan, keyring: Keyring | None, administrator: str, script: Script | None = None
+    ) -> None:
+        self._plan, self._keyring, self._script = plan, keyring, script or Script()
         self._accounts = Selection(exclude_users=(administrator, plan.archive.history.administrator))
         self.applied = GtidSet()
         self.withheld: dict[Gtid, list[str]] = {}
@@ -57,12 +63,14 @@ class ArchiveFeed:
         """Yield the events for one connection."""
         wanted, output = self._plan.gtids - known, _OutputLog()
         sent: deque[tuple[GtidSet, int]] = deque()
-        for piece in self._plan.archive.pieces(self._plan.numbers):
-            while sent and output.size - sent[0][1] > AHEAD_BYTES:
-                yield from self._wait_for(sent.popleft()[0], output)
-            if piece.gtids & wanted and not self.ended.is_set():
+        with closing(open_pieces(self._plan.archive, self._plan.numbers, wanted, self._keyring)) as pieces:
+            for piece, reader in pieces:
+                if self.ended.is_set():
+                    break
                 sent.append((piece.gtids, output.size))
-                yield from self._events(piece, wanted, output)
+                yield from self._events(piece, reader, wanted, output)
+                while sent and output.size - sent[0][1] > AHEAD_BYTES:
+                    yield from self._wait_for(sent.popleft()[0], output)
         yield from self._wait_for(self._plan.gtids, output)
         self.ended.wait()
 
@@ -74,15 +82,15 @@ class ArchiveFeed:
                 silent_since = time.monotonic()
                 yield from (*output.next_file(), None)
 
-    def _events(self, piece: Piece, wanted: GtidSet, output: _OutputLog) -> Iterator[Event]:
-        with open_piece(self._plan.archive.bucket, piece, self._keyring) as reader:
-            for transaction in reader.transactions():
-                if transaction.gtid not in wanted:
-                    continue
-                head = list(islice(transaction.events, 2))
-                if not self._withhold(transaction.gtid, reader, head[-1]):
-                    yield from output.continue_from(piece.source, reader)
-                    yield from map(output.rewrite, chain(head, transaction.events))
+    def _events(self, piece: Piece, reader: BinlogReader, wanted: GtidSet, output: _OutputLog) -> Iterator[Event]:
+        for index, transaction in enumerate(reader.transactions()):
+            if transaction.gtid not in wanted:
+                continue
+            head = list(islice(transaction.events, 2))
+            if not self._withhold(transaction.gtid, reader, head[-1]):
+                yield from output.continue_from(piece.source, reader)
+                start, events = Position(piece.number, index), chain(head, transaction.events)
+                yield from map(output.rewrite, edit_transaction(self._script, start, events, reader.checksum_bytes))
 
     def _withhold(self, gtid: Gtid, reader: BinlogReader, event: Event) -> bool:
         if event.type != QUERY or (sql := reader.statement(event)[1]) == "BEGIN":

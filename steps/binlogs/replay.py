@@ -9,7 +9,9 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from steps.binlogs.feed import ArchiveFeed
-from steps.binlogs.filters import ignored_tables
+from steps.binlogs.impact.analysis import analyze
+from steps.binlogs.impact.checks import TransactionRefused, check_tables, read_copy, refuse_conflicts
+from steps.binlogs.impact.script import Script
 from steps.binlogs.plan import RecoveryPlan
 from steps.binlogs.source_server import SourceServer, serve
 from steps.dumps.encryption import Keyring
@@ -55,25 +57,44 @@ def check_limits(connection: Any, plan: RecoveryPlan) -> None:
         raise Refused.because(["the cluster is in multi-primary mode; run set-topology with mode=single-primary"])
 
 
-def replay(host: str, credentials: Credentials, plan: RecoveryPlan, keyring: Keyring | None) -> dict[Gtid, list[str]]:
+def replay(
+    host: str, credentials: Credentials, plan: RecoveryPlan, keyring: Keyring | None, script: Script | None = None
+) -> dict[Gtid, list[str]]:
     """Apply what a server lacks of a plan's transactions.
+
+    Args:
+        host: the primary.
+        credentials: its administrator.
+        plan: the transactions.
+        keyring: decrypts the archive.
+        script: from `analyze`; the caller then reports its conflicts. Without one, any conflict is refused.
 
     Returns:
         The transactions that were withheld (`ArchiveFeed.withheld`).
 
     Raises:
         Temporary: the server or S3 went away; calling this again goes on.
-        StepError: the server refuses a transaction, or the archive is damaged.
+        TransactionRefused: the server refuses a transaction.
+        StepError: the archive is damaged, or the server does not have the expected tables afterwards.
     """
-    feed = ArchiveFeed(plan, keyring, credentials.user)
     with session(host, SERVER_PORT, credentials, what="the primary", read_timeout=STATEMENT_SECONDS) as connection:
+        if script is None:
+            script = analyze(plan, keyring, read_copy(connection, credentials.user))
+            refuse_conflicts(script)
+        feed = ArchiveFeed(plan, keyring, credentials.user, script)
         feed.applied = executed(connection)
         version = query(connection, "SELECT @@version")[0][0]
+        query(connection, "SET SESSION sql_mode = '', foreign_key_checks = 0")
+        for statement in () if feed.applied & plan.gtids else script.before:
+            query(connection, statement)
         try:
-            with serve(connection.local_address, version, feed) as source, _channel(host, credentials, source, plan):
+            with serve(connection.local_address, version, feed) as source, _channel(host, credentials, source):
                 _wait(connection, source, feed)
         finally:
             feed.ended.set()
+        for statement in script.after:
+            query(connection, statement)
+        check_tables(connection, script)
     return feed.withheld
 
 
@@ -90,14 +111,14 @@ def remove_channel(connection: Any) -> None:
 
 
 @contextmanager
-def _channel(host: str, credentials: Credentials, source: SourceServer, plan: RecoveryPlan) -> Iterator[None]:
+def _channel(host: str, credentials: Credentials, source: SourceServer) -> Iterator[None]:
     def connect() -> Any:
         return session(host, SERVER_PORT, credentials, what="the primary", read_timeout=STATEMENT_SECONDS)
 
     try:
         with connect() as connection:
             remove_channel(connection)
-            _start_channel(connection, source, ignored_tables(plan.backup.exclude))
+            _start_channel(connection, source)
         yield
     except BaseException:
         with suppress(StepError), connect() as connection:  # else the next try removes it
@@ -107,7 +128,7 @@ def _channel(host: str, credentials: Credentials, source: SourceServer, plan: Re
         remove_channel(connection)
 
 
-def _start_channel(connection: Any, source: SourceServer, ignored: list[str]) -> None:
+def _start_channel(connection: Any, source: SourceServer) -> None:
     query(connection, "SET SESSION sql_mode = ''")
     # GTID_ONLY saves a write of the position with each transaction. It needs REQUIRE_ROW_FORMAT, which a group's own
     # channels have too (dev.mysql.com/doc/refman/8.4/en/replication-privilege-checks-gr.html).
@@ -118,8 +139,6 @@ def _start_channel(connection: Any, source: SourceServer, ignored: list[str]) ->
         f" SOURCE_HEARTBEAT_PERIOD = 0, SOURCE_CONNECT_RETRY = 2, SOURCE_RETRY_COUNT = 60 {_FOR_CHANNEL}",
         [source.host, source.port],
     )
-    patterns = ", ".join(["%s"] * len(ignored))
-    query(connection, f"CHANGE REPLICATION FILTER REPLICATE_WILD_IGNORE_TABLE = ({patterns}) {_FOR_CHANNEL}", ignored)
     login = source.credentials  # given here, the server stores it nowhere
     query(connection, f"START REPLICA USER = %s PASSWORD = %s {_FOR_CHANNEL}", [login.user, login.password])
 
@@ -167,7 +186,4 @@ def _check_applier(connection: Any) -> None:
     message = re.sub(r"(?is)(IDENTIFIED )(?:WITH|BY).*", r"\1...", message)  # it quotes the statement: no hashes
     if not number or number in _INTERRUPTED:
         raise Temporary(f"The primary stopped applying the archive: {message}")
-    raise StepError(
-        f"The server refuses transaction {gtid} (error {number}): {message.rstrip('.')}. All before it is applied. "
-        f"Restore again, which goes on from here: add {gtid} to skip-gtid, or end with before-gtid={gtid}."
-    )
+    raise TransactionRefused(gtid, number, message)

@@ -1,0 +1,128 @@
+"""Reads the transactions of a recovery plan before the replay, and writes the script for it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import dataclass, field
+
+from steps.binlogs.events import QUERY, BinlogReader, Transaction
+from steps.binlogs.impact.baseline import Missing, load_baseline
+from steps.binlogs.impact.catalog import Catalog, Hints, Step
+from steps.binlogs.impact.row_changes import Route, RowChanges
+from steps.binlogs.impact.script import Cause, Conflict, Position, Script
+from steps.binlogs.impact.statements import Statements
+from steps.binlogs.payload import plain_events
+from steps.binlogs.plan import RecoveryPlan
+from steps.binlogs.prefetch import open_pieces
+from steps.binlogs.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, read_table_map
+from steps.binlogs.sql.query_event import is_begin, read_query
+from steps.binlogs.sql.tokens import Name
+from steps.dumps.encryption import Keyring
+from steps.dumps.layout import backup_prefix
+from steps.dumps.metadata import RestorePlan, read_plan
+from steps.dumps.server_schema import Selection
+from steps.dumps.source import S3Source
+from steps.log import progress
+from steps.mysql.gtid import Gtid, GtidSet
+
+
+@dataclass(frozen=True, kw_only=True)
+class Copy:
+    """What the analysis must know about the cluster that is recovered.
+
+    Attributes:
+        administrator: Its root account, which no archived statement may change.
+        invisible_key: Whether tables without a key got an invisible one.
+        fold_case: Whether it stores the names of schemas and tables in lowercase.
+        missing: The objects of the backup that it did not take.
+        refused: Transactions that it has refused in an earlier attempt, each with the server's message.
+    """
+
+    administrator: str = "root"
+    invisible_key: bool = False
+    fold_case: bool = False
+    missing: Missing = ()
+    refused: Mapping[Gtid, str] = field(default_factory=dict)
+
+
+def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan | None = None) -> Script:
+    """Return the script for a plan. This reads the backup's definitions, unless `dump` has them, and the archive.
+
+    Raises:
+        DamagedArchive: A piece is missing or damaged.
+    """
+    dump = dump or read_plan(S3Source(plan.archive.bucket, backup_prefix(plan.backup.name)))
+    hints = Hints()
+    while True:
+        known = len(hints)
+        script = _Pass(plan, copy, dump, hints).run(keyring)
+        if len(hints) == known:
+            return script
+
+
+class _Pass:
+    """One pass over the transactions. It is repeated if it finds hints that its beginning would have needed."""
+
+    def __init__(self, plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints) -> None:
+        self._plan, self._refused, self._script = plan, copy.refused, Script()
+        self._catalog = Catalog(plan.backup.exclude, hints, self._script)
+        accounts = Selection(exclude_users=(copy.administrator, plan.archive.history.administrator))
+        self._statements = Statements(self._catalog, accounts.user, copy.fold_case)
+        self._rows = RowChanges(self._catalog)
+        load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
+
+    def run(self, keyring: Keyring | None) -> Script:
+        plan, script = self._plan, self._script
+        wanted, unseen = plan.gtids | plan.skipped, plan.skipped
+        with (
+            progress("binlog analysis", len(wanted), "transactions") as bar,
+            closing(open_pieces(plan.archive, plan.numbers, wanted, keyring)) as pieces,
+        ):
+            for piece, reader in pieces:
+                for index, transaction in enumerate(reader.transactions()):
+                    if transaction.gtid in wanted:
+                        self._transaction(transaction, piece.number, index, reader)
+                        bar.advance(1)
+                unseen = unseen and unseen - piece.gtids
+        conflicts = [*self._catalog.conflicts(), *self._statements.existence.conflicts(), *_unknown_effects(unseen)]
+        script.conflicts = list({conflict.subject: conflict for conflict in reversed(conflicts)}.values())[::-1]
+        script.after = [*self._statements.accounts.cleanup(), *self._catalog.cleanup()]
+        script.tables = self._catalog.expected()
+        return script
+
+    def _transaction(self, transaction: Transaction, piece: int, number: int, reader: BinlogReader) -> None:
+        gtid, checksum_bytes = transaction.gtid, reader.checksum_bytes
+        skipped, refusal = gtid in self._plan.skipped, self._refused.get(gtid)
+        tables: dict[bytes, tuple[TableMap, Route]] = {}
+        for index, event in enumerate(plain_events(transaction.events, checksum_bytes)):
+            code = event.type
+            if code == TABLE_MAP:
+                step, layout = (
+                    Step(gtid, Position(piece, number, index), skipped),
+                    read_table_map(event, checksum_bytes),
+                )
+                if refusal is not None:
+                    self._refuse_rows(gtid, Name(layout.schema, layout.table), refusal)
+                tables[event.data[TABLE_ID]] = layout, self._rows.map_table(step, layout)
+            elif code in ROW_EVENTS:
+                layout, route = tables[event.data[TABLE_ID]]
+                if skipped or route.inspect:
+                    step = Step(gtid, Position(piece, number, index), skipped)
+                    self._rows.change_rows(step, event, layout, route, checksum_bytes)
+            elif code == QUERY and not is_begin(event, checksum_bytes):
+                step = Step(gtid, Position(piece, number, index), skipped)
+                rewrite = self._statements.follow(step, read_query(event, checksum_bytes), refused=refusal is not None)
+                if rewrite is not None and not skipped:
+                    self._script.edit(step.position, rewrite)
+
+    def _refuse_rows(self, gtid: Gtid, name: Name, message: str) -> None:
+        """Freeze a table that the server's message names, or any table if the message is empty."""
+        if (not message or ".".join(name) in message) and (table := self._catalog.source.get(name)):
+            table.freeze(gtid, "is refused by the server")
+            self._catalog.version += 1
+
+
+def _unknown_effects(unseen: GtidSet) -> list[Conflict]:
+    reason = "they are skipped and not in the archive, so any table that they changed may be wrong"
+    return [Conflict(f"effects of {unseen}", Cause(reason))] if unseen else []

@@ -1,0 +1,94 @@
+"""Compares the analysis with the real server, and reports what the user must decide."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steps.binlogs.impact.analysis import Copy
+from steps.binlogs.impact.script import Script
+from steps.binlogs.sql.tokens import Name
+from steps.dumps.restore_state import SCHEMA, read_restores
+from steps.errors import Refused, StepError
+from steps.log import log
+from steps.mysql.connection import query
+
+MAX_SHOWN = 20
+MAX_GTID_CHARACTERS = 2000
+"""Longer GTID sets are not offered for skip-gtid, whose value is limited."""
+
+
+class TransactionRefused(StepError):
+    """The applier has stopped at a transaction, and all earlier ones are applied.
+
+    Attributes:
+        gtid: The transaction.
+        number: The server's error number.
+        detail: The server's message.
+    """
+
+    def __init__(self, gtid: str, number: int, detail: str) -> None:
+        super().__init__(
+            f"The server refuses transaction {gtid} (error {number}): {detail.rstrip('.')}. All before it is applied. "
+            f"Remove the cause and restore again, which goes on from here. Otherwise add {gtid} to skip-gtid, which "
+            f"loses all changes of that transaction, or end with before-gtid={gtid}, which also loses all later ones."
+        )
+        self.gtid, self.number, self.detail = gtid, number, detail
+
+
+def read_copy(connection: Any, administrator: str) -> Copy:
+    """Describe a server into which a backup has been loaded."""
+    fold_case = bool(query(connection, "SELECT @@lower_case_table_names")[0][0])
+    if not (restores := read_restores(connection)):
+        return Copy(administrator=administrator, fold_case=fold_case)
+    last = restores[0]
+    has_missing = query(connection, f"SHOW TABLES IN {SCHEMA} LIKE 'restore_missing'")
+    sql = f"SELECT kind, name FROM {SCHEMA}.restore_missing WHERE restore_id = %s"
+    missing = {(str(kind), str(name)) for kind, name in query(connection, sql, [last.id])} if has_missing else set()
+    return Copy(administrator=administrator, invisible_key=last.invisible_key, fold_case=fold_case, missing=missing)
+
+
+def log_conflicts(script: Script) -> None:
+    """Log each conflict with its reason."""
+    for subject, cause in script.conflicts:
+        log("conflict-found", object=subject, reason=cause.reason, transactions=cause.count)
+
+
+def refuse_conflicts(script: Script) -> None:
+    """Refuse a replay after which the copy would differ from the source in more than the user asked for.
+
+    Raises:
+        Refused: The script has conflicts. The message names them and the ways to go on.
+    """
+    if not (conflicts := script.conflicts):
+        return
+    log_conflicts(script)
+    listed = "; ".join(map(str, conflicts[:MAX_SHOWN]))
+    more = f"; and {len(conflicts) - MAX_SHOWN} more, which the log names" if len(conflicts) > MAX_SHOWN else ""
+    ways = ["set accept-missing=true, which recovers everything else and ends with the verdict incomplete"]
+    if 0 < len(gtids := str(script.conflicting)) <= MAX_GTID_CHARACTERS:
+        ways.append(f"add {gtids} to skip-gtid, which loses the changes of those transactions in all tables")
+    ways.append("end the recovery before the first of them with before-gtid, which loses all later transactions")
+    raise Refused.because([f"the copy would differ from the source. {listed}{more}. You can {'; or '.join(ways)}"])
+
+
+def check_tables(connection: Any, script: Script) -> None:
+    """Check that a replay has left the tables and columns that the analysis expects.
+
+    Raises:
+        StepError: It has not.
+    """
+    found = {Name(*row) for row in query(connection, "SELECT table_schema, table_name FROM information_schema.tables")}
+    sql = (
+        "SELECT column_name FROM information_schema.columns WHERE table_schema = %s AND table_name = %s"
+        " ORDER BY ordinal_position"
+    )
+    wrong = [
+        str(name)
+        for name, columns in script.tables.items()
+        if name not in found or (columns and columns != [row[0].lower() for row in query(connection, sql, name)])
+    ]
+    if wrong:
+        raise StepError(
+            f"After the replay, these tables are missing or have unexpected columns: {', '.join(wrong[:MAX_SHOWN])}. "
+            "Do not rely on their rows. Recover into a new cluster that no client uses."
+        )

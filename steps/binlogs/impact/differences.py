@@ -1,0 +1,111 @@
+"""Remembers in which rows the copy of a table differs from the source, after changes were left out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from steps.binlogs.sql.definition import Definition
+
+MAX_KEYS = 400_000
+"""Keys per table and kind, each about 100 bytes. Beyond that, what is known of some rows is assumed for all."""
+
+Values = Mapping[str, bytes | None]
+"""A row image, by column id."""
+
+
+def key_of(values: Values | None, columns: tuple[str, ...], label: tuple[str, ...] = ()) -> int | None:
+    """Return a hash of a key's value; None if a part is NULL or not in the image.
+
+    `label` names the key if that is not `columns`: the value of a foreign key is compared with its parent's.
+    """
+    parts = tuple(values.get(column) for column in columns) if values else ()
+    return hash((label or columns, parts)) if parts and None not in parts else None
+
+
+def keys_of(values: Values | None, keys: Iterable[tuple[str, ...]]) -> set[int]:
+    """Return the hashes of the values of several keys."""
+    return {found for columns in keys if (found := key_of(values, columns)) is not None}
+
+
+@dataclass
+class RowDifferences:
+    """The differences in the rows of one table. Keys are hashes of the stored bytes.
+
+    A row that both servers have differs only through a change that was left out, and those are all seen. A row that
+    only the copy has can be unknown, as after a skipped TRUNCATE. It then matters only as a duplicate key, which the
+    applier reports, or as the child of a deleted parent.
+
+    Attributes:
+        missing: Rows of the source that the copy lacks.
+        changed: Rows that both have, each with the columns in which they differ.
+        changed_anywhere: Columns that can differ in any row.
+        only_in_copy: Values of unique and foreign keys that only the copy has.
+        only_in_source: Values of unique keys that only the source has.
+        unknown_extra: Whether the copy has further rows whose keys are unknown.
+        unknown_missing: Whether the source has rows with unknown keys that the copy lacks.
+        reserved: AUTO_INCREMENT values below this one may belong to other rows in the copy.
+    """
+
+    missing: set[int] = field(default_factory=set)
+    changed: dict[int, frozenset[str]] = field(default_factory=dict)
+    changed_anywhere: frozenset[str] = frozenset()
+    only_in_copy: set[int] = field(default_factory=set)
+    only_in_source: set[int] = field(default_factory=set)
+    unknown_extra: bool = False
+    unknown_missing: bool = False
+    reserved: int = 0
+
+    def __bool__(self) -> bool:
+        return any(vars(self).values())
+
+    @property
+    def has_extra(self) -> bool:
+        """Whether the copy has key values that the source lacks."""
+        return self.unknown_extra or bool(self.only_in_copy)
+
+    def leave_out(self, table: Definition, before: Values | None, after: Values | None, changed: Iterable[str]) -> None:
+        """Note the change of a row that only the source made."""
+        old, new = key_of(before, table.key), key_of(after, table.key)
+        if after is not None and new is None:
+            self.unknown_missing = True
+        in_copy = before is not None and old not in self.missing
+        differing = self._forget(old)
+        unique = table.unique.values()
+        if in_copy:
+            keys = [*unique, *(foreign.columns for foreign in table.foreign.values())]
+            self.only_in_copy |= keys_of(before, keys) - keys_of(after, keys)
+            self.unknown_extra |= not keys_of(before, keys) or len(before or ()) < len(table.columns)
+        self.only_in_source -= keys_of(before, unique) - keys_of(after, unique)
+        self.only_in_source |= keys_of(after, unique) - keys_of(before, unique) - self.only_in_copy
+        if new is not None and in_copy and new == old:
+            self.changed[new] = differing.union(changed)
+        elif new is not None:
+            self.missing.add(new)
+        self._limit()
+
+    def apply(self, table: Definition, before: Values | None, after: Values | None) -> frozenset[str]:
+        """Note the change of a row that both servers make; return the columns in which it differed before."""
+        differing, new = self._forget(key_of(before, table.key)), key_of(after, table.key)
+        self._forget(new)
+        if differing and new is not None:
+            self.changed[new] = differing
+        return differing | self.changed_anywhere if before is not None else frozenset()
+
+    def lose_keys(self) -> None:
+        """Keep only what does not depend on the stored bytes of keys, because those have changed."""
+        self.changed_anywhere = self.changed_anywhere.union(*self.changed.values())
+        self.unknown_extra = self.has_extra
+        self.unknown_missing |= bool(self.missing)
+        for keys in (self.missing, self.changed, self.only_in_copy, self.only_in_source):
+            keys.clear()
+
+    def _forget(self, key: int | None) -> frozenset[str]:
+        if key is None:
+            return frozenset()
+        self.missing.discard(key)
+        return self.changed.pop(key, frozenset())
+
+    def _limit(self) -> None:
+        if max(len(self.missing), len(self.changed), len(self.only_in_copy), len(self.only_in_source)) > MAX_KEYS:
+            self.lose_keys()

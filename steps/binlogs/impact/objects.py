@@ -1,0 +1,168 @@
+"""Follows the statements about schemas, stored programs, triggers and tablespaces."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from steps.binlogs.impact.catalog import OWN_SCHEMAS, Catalog, Step
+from steps.binlogs.impact.script import OMIT, Cause, Conflict, Rewrite
+from steps.binlogs.sql.columns import read_charset
+from steps.binlogs.sql.statement import Statement
+from steps.binlogs.sql.tokens import Name, Token, replace_tokens
+from steps.mysql.connection import quoted
+
+_COLUMN_CLAUSES = ("ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "RENAME", "ORDER")
+
+
+class Existence:
+    """Remembers the objects that only one of the servers has. An object is a text such as ``trigger shop.audit``."""
+
+    def __init__(self) -> None:
+        self.only_in_copy: set[str] = set()
+        self.only_in_source: set[str] = set()
+        self._causes: dict[str, Cause] = {}
+
+    def conflict(self, step: Step, subject: str, reason: str) -> None:
+        """Note that a transaction cannot be applied to an object; `reason` continues after its GTID."""
+        self._causes.setdefault(subject, Cause(f"{step.gtid} {reason}")).add(step.gtid)
+
+    def conflicts(self) -> Iterator[Conflict]:
+        """Yield the conflicts."""
+        return map(Conflict._make, self._causes.items())
+
+    def created(self, subject: str, *, in_copy: bool) -> None:
+        """Note that the source has created an object, and whether the copy has run that statement too."""
+        if in_copy:
+            self.only_in_source.discard(subject)
+        elif subject not in self.only_in_copy:
+            self.only_in_source.add(subject)
+        self.only_in_copy.discard(subject)
+
+    def dropped(self, subject: str, *, in_copy: bool) -> None:
+        """Note that the source has dropped an object, and whether the copy has run that statement too."""
+        if in_copy:
+            self.only_in_copy.discard(subject)
+        elif subject not in self.only_in_source:
+            self.only_in_copy.add(subject)
+        self.only_in_source.discard(subject)
+
+    def follow(self, step: Step, statement: Statement, problem: str = "") -> Rewrite | None:
+        """Follow CREATE, ALTER or DROP of a program or trigger; `problem` says why the copy cannot run it."""
+        subject = program_subject(statement.kind, statement.names[0])
+        if statement.verb == "DROP":
+            self.dropped(subject, in_copy=not step.skipped)
+            sql = f"DROP {statement.kind} IF EXISTS {statement.names[0].sql}"  # its table may be excluded
+            return OMIT if step.skipped or problem else Rewrite(sql)
+        if statement.verb == "ALTER" and subject in self.only_in_source:
+            problem = "it is not in the copy"
+        elif statement.verb == "CREATE" and subject in self.only_in_copy and "IF" not in statement.modifiers:
+            problem = "it already exists in the copy"
+        if statement.verb == "CREATE":
+            self.created(subject, in_copy=not (step.skipped or problem))
+        if problem and not step.skipped:
+            self.conflict(step, subject, f"{statement.verb.lower()}s it, but {problem}")
+        return OMIT if step.skipped or problem else None
+
+
+class Objects:
+    """Analyzes statements about objects other than tables, views and accounts.
+
+    Its methods return None if a statement is sent unchanged.
+    """
+
+    def __init__(self, catalog: Catalog, existence: Existence) -> None:
+        self._catalog, self._existence = catalog, existence
+        self._tablespaces: set[str] = set()
+
+    def schema(self, step: Step, statement: Statement, server_charset: str) -> Rewrite | None:
+        """Follow a statement about a schema."""
+        catalog, name, verb = self._catalog, statement.names[0], statement.verb
+        exists, charset = name.schema in catalog.schemas, read_charset(statement.body.rest())
+        if verb == "CREATE":
+            charset = charset or server_charset
+        if verb == "DROP":
+            for tables in (catalog.source,) if step.skipped else (catalog.source, catalog.copy):
+                for table in [table for table in tables if table.schema == name.schema]:
+                    del tables[table]
+        if step.skipped or name.schema in OWN_SCHEMAS:
+            catalog.source_charsets.update({name.schema: charset} if charset else {})
+            return OMIT
+        if exists == (verb == "CREATE") and not (exists and "IF" in statement.modifiers):
+            if verb != "DROP" and catalog.wants(name):
+                problem = "it already exists in the copy" if exists else "it is not in the copy"
+                self._existence.conflict(step, f"schema {name}", f"{verb.lower()}s it, but {problem}")
+            return OMIT
+        if verb == "DROP":
+            del catalog.schemas[name.schema]
+        elif verb == "CREATE":
+            # The source may have had an excluded schema already, with another character set.
+            certain = catalog.wants(name) or "IF" not in statement.modifiers
+            catalog.schemas.setdefault(name.schema, charset if certain else "")
+        elif charset:
+            catalog.schemas[name.schema] = charset
+        if verb == "DROP" or (verb == "ALTER" and charset):
+            catalog.source_charsets.pop(name.schema, None)
+        return None
+
+    def program(self, step: Step, statement: Statement) -> Rewrite | None:
+        """Follow a statement about a procedure, function, event or library."""
+        name = statement.names[0]
+        if not name.schema:  # a loadable function
+            return None
+        new_name = statement.new_name if statement.kind == "EVENT" else None
+        if not self._catalog.wants(Name(name.schema)):
+            if new_name and self._catalog.wants(Name(new_name.schema)) and not step.skipped:
+                self._existence.conflict(step, f"event {new_name}", f"moves it from {name}, which is excluded")
+            return OMIT
+        if statement.kind == "FUNCTION" and statement.verb == "DROP" and statement.body.peek(-2).word != ".":
+            self._existence.dropped(program_subject(statement.kind, name), in_copy=not step.skipped)
+            return Rewrite(f"DROP FUNCTION IF EXISTS {quoted(name.table)}")  # it may be a loadable one
+        return self._existence.follow(step, statement, self._missing_schema(name))
+
+    def trigger(self, step: Step, statement: Statement) -> Rewrite | None:
+        """Follow a statement about a trigger."""
+        catalog, table = self._catalog, statement.table
+        if table is None or catalog.follows(table):
+            return self._existence.follow(step, statement, self._missing_schema(statement.names[0]))
+        if not step.skipped:
+            catalog.source[table].conflict(step.gtid, f"creates a trigger, but {catalog.why_not_followed(table)}")
+        return OMIT
+
+    def tablespace(self, step: Step, statement: Statement) -> Rewrite | None:
+        """Follow a statement about a tablespace. A backup has none, so only those created later are in the copy."""
+        body = statement.body.rest()
+        name = body.take().value
+        if step.skipped or (statement.verb != "CREATE" and name not in self._tablespaces):
+            return OMIT
+        self._tablespaces.discard(name)
+        if statement.verb != "DROP":
+            self._tablespaces.add(body.peek(2).value if body.peek().word == "RENAME" else name)
+        return None
+
+    def without_unknown_places(self, statement: Statement) -> str:
+        """Return CREATE TABLE or ALTER TABLE without the tablespaces and directories that the copy lacks."""
+        body, replacements = statement.body.rest(), dict[Token, str]()
+        if statement.verb == "CREATE":
+            body.group()  # TABLESPACE is not a reserved word, so a column can have that name
+        for clause in body.split():
+            if clause.peek().word in _COLUMN_CLAUSES and clause.peek(1).word != "PARTITION":
+                continue
+            while clause:
+                before, token = clause.peek(-1), clause.take()
+                value = clause.peek(clause.peek().word == "=")
+                if token.word == "DIRECTORY" and before.word in ("DATA", "INDEX"):
+                    replacements |= dict.fromkeys([before, token, clause.peek(), value], "")
+                elif token.word == "TABLESPACE" and before.word != "(" and self._is_unknown(value.value):
+                    replacements[value] = "innodb_file_per_table"
+        return replace_tokens(statement.sql, replacements)
+
+    def _is_unknown(self, tablespace: str) -> bool:
+        return bool(tablespace) and tablespace not in self._tablespaces and not tablespace.startswith("innodb_")
+
+    def _missing_schema(self, name: Name) -> str:
+        return "" if name.schema in self._catalog.schemas or name.schema == "mysql" else "its schema is not in the copy"
+
+
+def program_subject(kind: str, name: Name) -> str:
+    """Return how conflicts name a stored program or trigger."""
+    return f"{kind.lower()} {name._replace(table=name.table.lower())}"

@@ -1,0 +1,131 @@
+"""Passes each statement of the archive to the part of the analysis that follows its kind."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from steps.binlogs.impact import table_changes, table_names
+from steps.binlogs.impact.accounts import Accounts
+from steps.binlogs.impact.catalog import Catalog, Step
+from steps.binlogs.impact.objects import Existence, Objects
+from steps.binlogs.impact.script import OMIT, Rewrite
+from steps.binlogs.sql.accounts import parse_account_change
+from steps.binlogs.sql.query_event import Query
+from steps.binlogs.sql.statement import MAINTENANCE, PROGRAMS, Statement, parse
+from steps.binlogs.sql.tokens import Name
+
+_TRANSACTION_CONTROL = frozenset({"BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "XA"})
+_NAMING = ("CREATE", "DROP", "RENAME")
+_TABLE_STATEMENTS: dict[tuple[str, str], Callable[[Catalog, Step, Statement], Rewrite | None]] = {
+    ("CREATE", "TABLE"): table_names.create_table,
+    ("CREATE", "VIEW"): table_names.create_view,
+    ("ALTER", "VIEW"): table_names.create_view,
+    ("DROP", "TABLE"): table_names.drop_tables,
+    ("DROP", "VIEW"): table_names.drop_tables,
+    ("RENAME", "TABLE"): table_names.rename_tables,
+    ("ALTER", "TABLE"): table_changes.alter_table,
+    ("TRUNCATE", "TABLE"): table_changes.truncate,
+}
+
+
+class Statements:
+    """Analyzes query events.
+
+    Args:
+        catalog: The tables of both servers.
+        is_replayed: Tells whether a user's changes are replayed.
+        fold_case: Whether the servers store the names of schemas and tables in lowercase.
+    """
+
+    def __init__(self, catalog: Catalog, is_replayed: Callable[[str], bool], fold_case: bool) -> None:
+        self._catalog, self._fold_case = catalog, fold_case
+        self.existence = Existence()
+        self.accounts = Accounts(catalog, self.existence, is_replayed)
+        self._objects = Objects(catalog, self.existence)
+        self._temporary: set[tuple[int, Name]] = set()
+
+    def follow(self, step: Step, query: Query, *, refused: bool = False) -> Rewrite | None:
+        """Follow a statement; return None if it is sent unchanged.
+
+        If the server has `refused` it in an earlier attempt, it is left out and its objects are named.
+        """
+        statement = parse(query.sql, query.schema, query.sql_mode, self._fold_case)
+        if statement.verb in _TRANSACTION_CONTROL:
+            return None
+        self._catalog.version += 1
+        if self._is_about_temporary_table(query, statement):
+            return OMIT
+        if not refused:
+            return self._follow(step, query, statement)
+        self._name_objects(step, statement)
+        self._follow(step._replace(skipped=True), query, statement)
+        self._name_objects(step, statement)
+        return OMIT
+
+    def _follow(self, step: Step, query: Query, statement: Statement) -> Rewrite | None:
+        catalog, kind = self._catalog, statement.kind
+        if kind == "INDEX":
+            statement = table_changes.as_alter_table(statement, query.sql_mode)
+        if follow := _TABLE_STATEMENTS.get((statement.verb, statement.kind)):
+            if statement.verb in ("CREATE", "ALTER") and kind == "TABLE":
+                return self._define_table(step, query, statement, follow)
+            return follow(catalog, step, statement)
+        if statement.verb in MAINTENANCE:
+            return None if all(name in catalog.copy or not catalog.find(name) for name in statement.names) else OMIT
+        if kind == "SCHEMA":
+            return self._objects.schema(step, statement, query.server_charset)
+        if kind in (*PROGRAMS, "TRIGGER", "TABLESPACE"):
+            objects = self._objects
+            return {"TRIGGER": objects.trigger, "TABLESPACE": objects.tablespace}.get(kind, objects.program)(
+                step, statement
+            )
+        change = parse_account_change(statement)
+        return self.accounts.follow(step, statement, change) if change else None
+
+    def _define_table(
+        self, step: Step, query: Query, statement: Statement, follow: Callable[..., Rewrite | None]
+    ) -> Rewrite | None:
+        """Follow CREATE TABLE or ALTER TABLE, which can name tablespaces and parent tables that the copy lacks."""
+        if (sql := self._objects.without_unknown_places(statement)) != statement.sql:
+            statement = parse(sql, query.schema, query.sql_mode, self._fold_case)
+        result = follow(self._catalog, step, statement)
+        if result == OMIT:
+            return OMIT
+        table = self._catalog.copy.get(statement.new_name or statement.names[0])
+        parents = [key.parent for key in table.copy.foreign.values()] if table and table.copy else []
+        if table and (lost := self._catalog.lost_parents(table)) and "REFERENCES" in sql.upper():
+            table.conflict(step.gtid, f"gives it a foreign key, but {lost[0]} differs from the source")
+        rewrite = Rewrite(result.sql if result else sql, all(map(self._catalog.follows, parents)))
+        return None if rewrite == Rewrite(query.sql) else rewrite
+
+    def _is_about_temporary_table(self, query: Query, statement: Statement) -> bool:
+        """Tell whether a statement is about a temporary table.
+
+        A session in statement format logs such DDL. Group Replication refuses all DML of such a session.
+        """
+        names = [statement.table or name for name in statement.names]
+        keys = {(query.thread, name) for name in names}
+        if "TEMPORARY" in statement.modifiers:
+            self._temporary = self._temporary | keys if statement.verb == "CREATE" else self._temporary - keys
+            return True
+        changes_table = statement.kind == "INDEX" or (statement.kind == "TABLE" and statement.verb not in _NAMING)
+        if not (changes_table and query.uses_temporary_table):
+            return False
+        if keys <= self._temporary and (new_name := statement.new_name):
+            self._temporary = self._temporary - keys | {(query.thread, new_name)}
+            return True
+        # One that was created before the backup is in neither list.
+        return keys <= self._temporary or (names[0] not in self._catalog.source and names[0].schema != "mysql")
+
+    def _name_objects(self, step: Step, statement: Statement) -> None:
+        reason = "is refused by the server"
+        if statement.kind in ("TABLE", "VIEW", "INDEX"):
+            for name in filter(None, [statement.table, *statement.names, statement.new_name, statement.exchanged]):
+                for table in filter(None, (self._catalog.source.get(name), self._catalog.copy.get(name))):
+                    table.freeze(step.gtid, reason)
+            return
+        change = parse_account_change(statement)
+        subjects = [f"account {account}" for account in change.accounts] if change else []
+        subjects += [f"{statement.kind.lower()} {name}" for name in statement.names]
+        for subject in subjects or [f"transaction {step.gtid}"]:
+            self.existence.conflict(step, subject, f"{reason}, and is left out")

@@ -1,0 +1,164 @@
+"""Follows the statements that change an existing table: ALTER TABLE, CREATE and DROP INDEX, and TRUNCATE."""
+
+from __future__ import annotations
+
+from steps.binlogs.impact.catalog import Catalog, Step, Table
+from steps.binlogs.impact.differences import RowDifferences
+from steps.binlogs.impact.script import OMIT, Rewrite
+from steps.binlogs.impact.table_names import forget_rows, rename
+from steps.binlogs.sql.definition import Definition, alter_definition
+from steps.binlogs.sql.statement import Statement, parse
+from steps.binlogs.sql.tokens import Name, replace_tokens
+from steps.mysql.connection import quoted
+
+_BEFORE_A_NAME = ("ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "COLUMN", "INDEX", "KEY", "CONSTRAINT", "PARTITION", "TO")
+_NOT_A_NAME = frozenset({*_BEFORE_A_NAME, "UNIQUE", "FOREIGN", "FULLTEXT", "SPATIAL", "CHECK", "BY", "(", ""})
+
+
+def truncate(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
+    """Follow TRUNCATE. Like all functions here, it returns None if the statement is sent unchanged."""
+    name = statement.names[0]
+    if (table := catalog.find(name)) is None:
+        return None
+    if step.skipped:
+        forget_rows(catalog, table)
+    elif not catalog.follows(name):
+        return _omit(catalog, step, name, "truncates it")
+    else:
+        table.rows, table.next_id, table.ordered = RowDifferences(), 1, True
+    return None
+
+
+def as_alter_table(index: Statement, sql_mode: int) -> Statement:
+    """Return the ALTER TABLE statement that does what CREATE INDEX or DROP INDEX does."""
+    name, table, rest = quoted(index.names[0].table), index.table or Name(), index.body.rest()
+    if index.verb == "DROP":
+        return parse(f"ALTER TABLE {table.sql} DROP INDEX {name}", table.schema, sql_mode)
+    start = rest.peek().start
+    end = rest.peek(-1).start if rest.skip_to("ALGORITHM", "LOCK") else len(index.sql)
+    kind = " ".join(index.modifiers & {"UNIQUE", "FULLTEXT", "SPATIAL"})
+    return parse(f"ALTER TABLE {table.sql} ADD {kind} INDEX {name} {index.sql[start:end]}", table.schema, sql_mode)
+
+
+def alter_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
+    """Follow ALTER TABLE."""
+    name, new_name = statement.names[0], statement.new_name
+    if (table := catalog.find(name)) is None:
+        return None
+    if other := statement.exchanged:
+        return _exchange(catalog, step, name, other)
+    before, kept = table.source, table.copy
+    table.source = alter_definition(before, statement, str(step.position))
+    copy = table.source if before is kept else alter_definition(kept, statement, str(step.position))
+    if _keys(before) != _keys(table.source):
+        table.rows.lose_keys()
+    if _only_renames(statement):
+        table.source = before
+        return None if new_name == name or rename(catalog, step, name, new_name or name) else OMIT
+    applied = False
+    if step.skipped:
+        _skip(table, statement)
+    elif not catalog.follows(name):
+        _omit(catalog, step, name, "alters it")
+    elif problem := _obstacle(table, statement, before, copy):
+        table.freeze(step.gtid, f"alters it, but {problem}")
+    else:
+        table.copy, applied = copy, True
+    if new_name and new_name != name and not rename(catalog, step, name, new_name, possible=applied):
+        table.copy, table.frozen, applied = kept, table.frozen or not step.skipped, False
+    return _drop_added_key(step, table, statement) if applied else OMIT
+
+
+def _omit(catalog: Catalog, step: Step, name: Name, action: str) -> Rewrite:
+    table, other = catalog.source[name], catalog.copy.get(name)
+    if not table.replaces:
+        table.freeze(step.gtid, f"{action}, but {catalog.why_not_followed(name)}")
+        if other and other is not table:
+            other.conflict(step.gtid, "changes another table that has this name at the source")
+    return OMIT
+
+
+def _skip(table: Table, statement: Statement) -> None:
+    """Note what a skipped ALTER TABLE leaves different."""
+    table.skipped_names |= _names_in(statement) or {""}
+    if _has_clause(statement, ("DROP", "TRUNCATE"), "PARTITION"):
+        table.rows.unknown_extra = True
+    if _has_clause(statement, ("IMPORT",), "TABLESPACE"):
+        table.rows.unknown_missing = True
+
+
+def _obstacle(table: Table, statement: Statement, before: Definition | None, copy: Definition | None) -> str:
+    """Return why ALTER TABLE would do something else in the copy than at the source; empty if it does the same."""
+    if _has_clause(statement, ("DISCARD", "IMPORT"), "TABLESPACE") or _has_clause(statement, ("DISCARD",), "PARTITION"):
+        return "the rows of a transportable tablespace are not in the binary log"
+    tokens = {token.value.lower() for token in statement.body.rest().tokens}
+    if names := sorted(table.skipped_names & tokens - {""}):
+        return f"it names {', '.join(names)}, which a skipped statement has changed"
+    if before is not table.copy and copy is None:
+        return "it does not fit the definition that the table has in the copy"
+    if table.rows and before and table.source and table.source.counter not in ("", before.counter):
+        return "it numbers the rows, and the copy has other rows than the source"
+    return ""
+
+
+def _drop_added_key(step: Step, table: Table, statement: Statement) -> Rewrite | None:
+    """Remove the invisible key that the restore added, in the statement that gives the table its own."""
+    definition, body = table.source, statement.body.rest()
+    if not table.added_key or definition is None or not (definition.key or definition.counter):
+        return None
+    first = body.peek()
+    drop = f"DROP PRIMARY KEY, DROP COLUMN {quoted(table.added_key)}, "
+    replacements = {first: drop + statement.sql[first.start : first.end]}
+    for clause in body.split():
+        if clause.accept("ALGORITHM", "LOCK"):  # dropping a primary key can need a copy of the table
+            clause.accept("=")
+            replacements[clause.peek()] = "DEFAULT"
+    if not table.ordered and definition.counter:
+        table.freeze(step.gtid, "numbers its rows, whose order the restore may have changed")
+    table.added_key = ""
+    return Rewrite(replace_tokens(statement.sql, replacements))
+
+
+def _exchange(catalog: Catalog, step: Step, name: Name, other: Name) -> Rewrite | None:
+    """Follow EXCHANGE PARTITION, which moves rows between two tables without row events."""
+    tables = {one: table for one in (name, other) if (table := catalog.find(one))}
+    if step.skipped:
+        for table in tables.values():
+            table.rows.unknown_missing = table.rows.unknown_extra = True
+        return OMIT
+    if all(catalog.follows(one) and not table.rows and not table.skipped_names for one, table in tables.items()):
+        return None
+    for table in tables.values():
+        if any(catalog.wants(one) or tables[one].origin in catalog.hints.needed for one in tables):
+            catalog.hints.needed.add(table.origin)
+        table.freeze(step.gtid, f"exchanges a partition of {name} with {other}, and one of them differs in the copy")
+    return OMIT
+
+
+def _keys(definition: Definition | None) -> list[object]:
+    """Return what the hashes of a table's keys depend on."""
+    if definition is None:
+        return []
+    keys = [*definition.unique.values(), *(foreign.columns for foreign in definition.foreign.values())]
+    storage = {column.id: column.storage for column in definition.columns}
+    return [definition.key, *([(part, storage.get(part)) for part in key] for key in keys)]
+
+
+def _only_renames(statement: Statement) -> bool:
+    clauses = list(statement.body.rest().split())
+    return len(clauses) == 1 and clauses[0].peek().word == "RENAME" and statement.new_name is not None
+
+
+def _has_clause(statement: Statement, verbs: tuple[str, ...], noun: str) -> bool:
+    return any(clause.accept(*verbs) and clause.accept(noun) for clause in statement.body.rest().split())
+
+
+def _names_in(statement: Statement) -> set[str]:
+    """Return the names of the columns, indexes, constraints and partitions that ALTER TABLE changes."""
+    tokens = statement.body.rest().tokens
+    names = {
+        token.value.lower()
+        for previous, token in zip(tokens, tokens[1:], strict=False)
+        if previous.word in _BEFORE_A_NAME and (not token.word or token.word not in _NOT_A_NAME)
+    }
+    return names - {"default"}

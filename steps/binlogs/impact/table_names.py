@@ -1,0 +1,196 @@
+"""Follows the statements that create, rename and drop tables and views."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from steps.binlogs.impact.catalog import Catalog, Step, Table
+from steps.binlogs.impact.differences import RowDifferences
+from steps.binlogs.impact.script import OMIT, Rewrite
+from steps.binlogs.sql.definition import Definition, create_definition
+from steps.binlogs.sql.statement import Statement
+from steps.binlogs.sql.tokens import Name, replace_tokens
+
+_KEPT = "the copy has kept another table of this name"
+
+
+def create_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
+    """Follow CREATE TABLE. Like all functions here, it returns None if the statement is sent unchanged."""
+    name, body = statement.names[0], statement.body.rest()
+    if "IF" in statement.modifiers and (name in catalog.source or (name not in catalog.gone and catalog.find(name))):
+        return None if name in catalog.copy else OMIT  # an excluded table may have been there, with rows
+    table = Table(step.position, absence="it was created under an excluded name")
+    wanted = catalog.wants(name) or table.origin in catalog.hints.needed
+    body.accept("(")
+    if body.accept("LIKE"):
+        problem = _copy_definition(catalog, table, body.name(), wanted)
+    else:
+        table.source = table.copy = create_definition(statement, catalog.schemas.get(name.schema, ""))
+        if charset := catalog.source_charsets.get(name.schema):
+            table.source = create_definition(statement, charset)
+        known = catalog.wants(Name(name.schema)) or (table.source and table.source.charset)
+        problem = "" if known else "the default character set of its excluded schema is unknown"
+    kept = catalog.copy.get(name)
+    if kept and not kept.is_view and (step.skipped or "IF" in statement.modifiers) and _is_dropped(catalog, kept):
+        _continue_table(catalog, name, kept, table.source)
+        return OMIT
+    return _place(catalog, step, name, table, wanted, problem)
+
+
+def create_view(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
+    """Follow CREATE VIEW and ALTER VIEW."""
+    name, replaces = statement.names[0], statement.verb == "ALTER" or "REPLACE" in statement.modifiers
+    lacking = next((one for one in _tables_in(statement, catalog) if one not in catalog.copy), None)
+    problem = f"it selects from {lacking}, which is not in the copy" if lacking else ""
+    old = catalog.copy.get(name)
+    if replaces and old and old.is_view:
+        catalog.source[name] = old
+        if problem and not step.skipped:
+            old.conflict(step.gtid, f"replaces it, but {problem}")
+            return OMIT
+        return None
+    view = Table(step.position, is_view=True, absence="it was created under an excluded name")
+    wanted = catalog.wants(name) or view.origin in catalog.hints.needed
+    if (result := _place(catalog, step, name, view, wanted, problem)) or statement.verb != "ALTER":
+        return result
+    return Rewrite(replace_tokens(statement.sql, {statement.body.tokens[0]: "CREATE"}))  # a broken view is repaired
+
+
+def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
+    """Follow DROP TABLE and DROP VIEW."""
+    dropped = []
+    for name in statement.names:
+        table, in_copy = catalog.remove(name), catalog.copy.get(name)
+        if step.skipped or (in_copy is None and (table or not catalog.wants(name))):
+            continue
+        if in_copy is table:  # or both are unknown
+            catalog.copy.pop(name, None)
+            dropped.append(name)
+        elif in_copy:
+            in_copy.conflict(step.gtid, "drops another table that has this name at the source; the copy keeps its own")
+    if dropped == statement.names and statement.kind == "TABLE":
+        return None
+    sql = f"DROP {statement.kind} IF EXISTS {', '.join(name.sql for name in dropped)}"
+    return Rewrite(sql) if dropped else OMIT  # IF EXISTS is for broken views, which no backup has
+
+
+def rename_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
+    """Follow RENAME TABLE."""
+    pairs = list(zip(statement.names[::2], statement.names[1::2], strict=True))
+    tables = [catalog.source.get(old) for old, _ in pairs]
+    done = [(old, new) for old, new in pairs if rename(catalog, step, old, new)]
+    if done == pairs:
+        return None
+    if any(table and table.cause for table in tables):
+        for table in filter(None, (catalog.copy.get(new) for _, new in done)):
+            table.conflict(step.gtid, "renames it together with tables that the copy cannot rename")
+    return Rewrite(f"RENAME TABLE {', '.join(f'{old.sql} TO {new.sql}' for old, new in done)}") if done else OMIT
+
+
+def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool = True) -> bool:
+    """Rename a table at the source, and in the copy if that can be done; tell whether it was."""
+    if old.schema == "mysql" and old not in catalog.source:
+        catalog.source[old] = catalog.copy[old] = Table(old)
+    table = catalog.source[new] = catalog.remove(old) or Table(old)
+    if step.skipped or catalog.copy.get(new) is table:
+        return False
+    present = catalog.copy.get(old) is table
+    if possible and present and new not in catalog.copy and catalog.provide_schema(new.schema):
+        catalog.copy[new] = catalog.copy.pop(old)
+        for child, _ in catalog.children(old):
+            _rename_parent(child, old, new)
+        catalog.version += 1
+        return True
+    if present or catalog.wants(new):
+        if catalog.wants(new):
+            catalog.hints.needed.add(table.origin)
+        problem = _KEPT if new in catalog.copy else catalog.why_not_followed(new)
+        table.conflict(step.gtid, f"renames {old} to {new}, but {problem}")
+        if other := catalog.copy.get(new):
+            other.conflict(step.gtid, f"gives its name to {old}, which the copy cannot do")
+    return False
+
+
+def forget_rows(catalog: Catalog, table: Table) -> None:
+    """Note that the source has emptied a table and reset its counter, and that the copy has not."""
+    catalog.hints.counted.update([table.origin] if table.copy and table.copy.counter else [])
+    table.rows = RowDifferences(unknown_extra=True, reserved=table.next_id)
+
+
+def _place(catalog: Catalog, step: Step, name: Name, table: Table, wanted: bool, problem: str) -> Rewrite | None:
+    """Add a new table to the source, and to the copy if that can take it."""
+    catalog.source[name] = table
+    if step.skipped:
+        table.absence = f"{step.gtid}, which creates it, is skipped"
+        table.rows.unknown_missing = True
+    if step.skipped or not wanted:
+        return OMIT
+    if kept := catalog.copy.get(name):
+        problem, table.replaces = "it already exists in the copy", True
+        kept.conflict(step.gtid, f"creates it, but {problem}; its later changes are left out")
+    elif not problem and not catalog.provide_schema(name.schema):
+        problem = "its schema is not in the copy"
+    if problem:
+        table.absence = problem
+        table.freeze(step.gtid, f"creates it, but {problem}")
+        return OMIT
+    catalog.copy[name] = table
+    return None
+
+
+def _copy_definition(catalog: Catalog, table: Table, like: Name, wanted: bool) -> str:
+    """Follow CREATE TABLE ... LIKE; return why the copy cannot run it, if it cannot."""
+    if (model := catalog.find(like)) is None:
+        return "" if like.schema == "mysql" else f"its model {like} is not in the copy"
+    table.source = model.source and replace(model.source, foreign={})
+    table.copy = table.source if model.copy is model.source else model.copy and replace(model.copy, foreign={})
+    table.added_key, table.skipped_names = model.added_key, set(model.skipped_names)
+    if catalog.follows(like):
+        return ""
+    catalog.hints.needed.update([model.origin] if wanted else [])
+    return f"its model {like} cannot be used: {catalog.why_not_followed(like)}"
+
+
+def _is_dropped(catalog: Catalog, table: Table) -> bool:
+    return all(other is not table for other in catalog.source.values())
+
+
+def _continue_table(catalog: Catalog, name: Name, table: Table, definition: Definition | None) -> None:
+    """Let a table that only the copy has kept take the rows of its successor, matching columns by their names."""
+    known = {column.name: column.id for column in table.copy.columns} if table.copy else {}
+    if definition is not None:
+        ids = {column.id: known.get(column.name, f"new{column.id}") for column in definition.columns}
+        definition = replace(
+            definition,
+            columns=tuple(replace(column, id=ids[column.id]) for column in definition.columns),
+            unique={key: tuple(map(ids.__getitem__, parts)) for key, parts in definition.unique.items()},
+            foreign=table.copy.foreign if table.copy else {},
+        )
+    catalog.source[name], table.source = table, definition
+    forget_rows(catalog, table)
+
+
+def _rename_parent(child: Table, old: Name, new: Name) -> None:
+    def renamed(definition: Definition | None) -> Definition | None:
+        keys = definition.foreign.items() if definition else ()
+        foreign = {name: replace(key, parent=new) if key.parent == old else key for name, key in keys}
+        return definition and replace(definition, foreign=foreign)
+
+    copy = renamed(child.copy)
+    child.source, child.copy = copy if child.source is child.copy else renamed(child.source), copy
+
+
+def _tables_in(view: Statement, catalog: Catalog) -> list[Name]:
+    """Return the known and the excluded tables that a view's query may select from."""
+    body, found = view.body.rest(), []
+    while body:
+        if (word := body.take().word) in ("FROM", "JOIN", ",", "("):
+            name = body.rest().name() if body.peek().word != "(" else Name()
+            certain = word in ("FROM", "JOIN") and name.schema and not _is_system(name)
+            if (certain and catalog.find(name)) or (name in catalog.source and not _is_system(name)):
+                found.append(name)
+    return found
+
+
+def _is_system(name: Name) -> bool:
+    return name.schema.lower() in ("information_schema", "performance_schema", "sys", "mysql_innodb_cluster_metadata")
