@@ -29,6 +29,7 @@ class RecoveryState:
         persisted: the names in `settings` that were persisted before.
         source_values: the source's values of variables that the cluster has only during the recovery.
         disabled: the events that it disabled on request.
+        refused: the transactions that the server refused and the replay went around, each with the server's message.
     """
 
     backup: str
@@ -41,6 +42,7 @@ class RecoveryState:
     persisted: list[str] = field(default_factory=list)
     source_values: dict[str, str] = field(default_factory=dict)
     disabled: list[str] = field(default_factory=list)
+    refused: dict[str, str] = field(default_factory=dict)
 
     def save(self, primary: Any) -> None:
         """Write it."""

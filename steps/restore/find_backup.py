@@ -17,6 +17,7 @@ from steps.mysql.innodbcluster import SETTINGS, VERSION, release_of, version_for
 from steps.mysql.topology import read_topology
 from steps.restore import request
 from steps.restore.cloning import can_start_alone, is_worth_cloning
+from steps.restore.conflicts import foresee
 from steps.restore.extensions import has_extensions
 from steps.restore.load import check_empty, check_tables, is_older
 from steps.restore.recovery import begun_backup
@@ -64,6 +65,7 @@ class FindBackupOutputs:
     default=None,
     help="Server settings of a new cluster: name=value, separated by semicolons. They are added to the backup's.",
 )
+@request.accept_missing
 def find_backup(
     namespace: str,
     cluster: str,
@@ -80,18 +82,19 @@ def find_backup(
     servers: int = 3,
     clone: str = "auto",
     mycnf: str | None = None,
+    accept_missing: bool = False,
 ) -> FindBackupOutputs:
     """Find the backup, and read its description as restore does; changes no data.
 
     A backup that is not there, not whole, encrypted with another key, or that a group does not take, ends the run
     before a cluster is made for it. So does a cluster that is there already and not empty: to deploy it anew might add
-    servers and Routers to it.
+    servers and Routers to it. So do conflicts with skipped transactions or excluded tables, unless they are accepted.
     """
     request.check_options(backup, from_cluster)
     moment = parse_target(until, until_gtid, before_gtid, skip_gtid, partial=bool(schemas or tables))
     kube = client.connect(namespace)
     bucket = Bucket.from_environment(connections=16)
-    replayed = 0
+    replayed, recovery = 0, None
     try:
         if moment:
             recovery = find_plan(bucket, backup, from_cluster or cluster, namespace, moment, kube, cluster)
@@ -101,6 +104,8 @@ def find_backup(
         )
         plan = read_plan(found.source, found.schemas, found.tables)
         check_tables(plan.tables, invisible_key)
+        if recovery and (recovery.skipped or recovery.backup.exclude) and not accept_missing:
+            foresee(recovery, plan, recovery.archive.history.administrator, invisible_key, accept_missing)
         existing = kube.find("innodbclusters", cluster)
         mycnf = settings_to_deploy(plan, mycnf or "", existing, replay=bool(moment))
         if existing is not None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -93,7 +93,7 @@ def without_missing_tables(plan: RestorePlan, missing: Iterable[MissingObject]) 
     )
 
 
-def describe_missing(missing: list[MissingObject]) -> str:
+def describe_missing(missing: Sequence[MissingObject | str]) -> str:
     """Return their names, separated by commas, for the output `missing-objects`."""
     names = [re.sub(r"\s+", " ", str(each)) for each in missing[:MOST_NAMES]]
     return ", ".join(names + ([f"and {len(missing) - MOST_NAMES} more"] if len(missing) > MOST_NAMES else []))

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Mapping
 from dataclasses import asdict, replace
-from functools import partial
 from typing import Any
 
 from steps.binlogs.documents import iso
+from steps.binlogs.impact.script import Script
 from steps.binlogs.plan import RecoveryPlan
 from steps.binlogs.recovery_state import LOCK, RecoveryState, read_recovery
-from steps.binlogs.replay import check_limits, executed, replay
+from steps.binlogs.replay import check_limits, executed
 from steps.binlogs.spans import gtids_of
-from steps.dumps.encryption import Keyring
 from steps.dumps.layout import backup_prefix
 from steps.dumps.metadata import NEVER_RESTORED, RestorePlan, read_plan
 from steps.dumps.scope import read_existing_objects
@@ -25,10 +23,12 @@ from steps.mysql.connection import query
 from steps.mysql.gtid import GtidSet
 from steps.mysql.prepared_xa import announce_prepared
 from steps.restore import temporary_settings
+from steps.restore.conflicts import foresee, replay_around_conflicts
 from steps.restore.disabled_events import disable_events, list_disabled
 from steps.restore.gtids import take_over
 from steps.restore.load import LOCK_SECONDS, RestoreOutputs, check_server, check_tables, restore_from
-from steps.restore.replay_settings import replay_relaxed, source_values
+from steps.restore.missing import describe_missing
+from steps.restore.replay_settings import source_values
 from steps.restore.rows import Target
 from steps.restore.settings import prepare_cluster
 from steps.restore.settings_plan import with_variables
@@ -52,9 +52,11 @@ def recover(
     """Bring an empty cluster to a plan's target, or go on with its unfinished recovery.
 
     `later_settings` are those that the source got between the backup and the target (`live_source`).
+    With `accept_missing`, conflicts with skipped transactions or excluded tables are named in the outputs.
 
     Raises:
-        Refused: the cluster is not empty, cannot take the plan, or is beyond its target. Nothing was changed.
+        Refused: the cluster is not empty, cannot take the plan, or is beyond its target, or the plan has conflicts.
+            Nothing was changed.
         StepError: backup or archive is damaged, or the server refuses a transaction.
         Temporary: S3 or the server is not there; calling this again goes on.
     """
@@ -66,8 +68,10 @@ def recover(
         if state and state.done and workflow and state.workflow == workflow:
             return RestoreOutputs(**state.outputs)
         check_limits(connection, plan)
+        script = None
         if state is None or state.done:
             dump = with_variables(_check_cluster(connection, source, plan, invisible_key), later_settings or {})
+            script = foresee(plan, dump, target.credentials.user, invisible_key, accept_missing)
             prepare_cluster(target, dump, replay=True, accept_missing=accept_missing)
             state = RecoveryState(backup=plan.backup.name, workflow=workflow, settings={})
             state.source_values = source_values(connection, dump)
@@ -77,6 +81,7 @@ def recover(
         temporary_settings.persist(target, {name: during[name] for name in during if name in state.settings})
         _check_progress(connection, plan, state)
         if not state.outputs:
+            script = script or foresee(plan, read_plan(source), target.credentials.user, invisible_key, accept_missing)
             loaded = restore_from(
                 source,
                 target,
@@ -91,7 +96,7 @@ def recover(
             )
             state.outputs = asdict(loaded)
             state.save(connection)
-        outputs = _replay(connection, target, plan, state)
+        outputs = _replay(connection, target, plan, state, script, accept_missing)
         if keep_events_disabled:
             disable_events(connection, target, state)
         outputs = replace(outputs, disabled_events=list_disabled(connection, state))
@@ -148,13 +153,16 @@ def _check_progress(connection: Any, plan: RecoveryPlan, state: RecoveryState) -
     raise Refused.because([f"the unfinished recovery of this cluster {done}. Run it as before, or use a new cluster"])
 
 
-def _replay(connection: Any, target: Target, plan: RecoveryPlan, state: RecoveryState) -> RestoreOutputs:
+def _replay(
+    connection: Any,
+    target: Target,
+    plan: RecoveryPlan,
+    state: RecoveryState,
+    script: Script | None,
+    accept_missing: bool,
+) -> RestoreOutputs:
     started = time.monotonic()
-    # Before the replay: a later run must not apply them out of order.
-    state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
-    state.save(connection)
-    run = partial(replay, target.host, target.credentials, plan, Keyring.read(os.environ))
-    withheld = replay_relaxed(connection, target, state, run)
+    withheld, differing = replay_around_conflicts(connection, target, plan, state, script, accept_missing)
     lost = {f"change of account {user} ({gtid})" for gtid, users in withheld.items() for user in users}
     state.missing = sorted({*state.missing, *lost})
     state.save(connection)
@@ -162,7 +170,7 @@ def _replay(connection: Any, target: Target, plan: RecoveryPlan, state: Recovery
         log("account-changes-skipped", gtids=str(GtidSet.of(withheld)), missing=state.missing)
     take_over(target, str(plan.skipped | GtidSet.of(withheld)))
     loaded = RestoreOutputs(**state.outputs)
-    missing = ", ".join(filter(None, [loaded.missing_objects, *state.missing]))
+    missing = ", ".join(filter(None, [loaded.missing_objects, *state.missing, describe_missing(differing)]))
     return replace(
         loaded,
         seconds=round(loaded.seconds + time.monotonic() - started, 3),

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, TypeVar
 
+from steps.binlogs.impact.checks import TransactionRefused
 from steps.binlogs.recovery_state import RecoveryState
 from steps.dumps.metadata import RestorePlan
 from steps.dumps.source_settings import RESULTS, read_settings
@@ -107,5 +107,4 @@ def _disable_if_unused(target: Target) -> None:
 
 def _error_number(error: StepError) -> int:
     """Return the number of the applier's error that stopped a replay, or 0."""
-    found = re.search(r"\(error (\d+)\)", str(error))
-    return int(found[1]) if found else 0
+    return error.number if isinstance(error, TransactionRefused) else 0

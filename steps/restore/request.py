@@ -54,6 +54,13 @@ invisible_key = option(
     default=False,
     help="Give tables without a key an invisible primary key. Otherwise, a backup with such tables is refused.",
 )
+accept_missing = option(
+    "--accept-missing",
+    type=click.BOOL,
+    default=False,
+    help="Succeed even if the server refuses some objects of the backup, or if they conflict with skipped transactions "
+    "or excluded tables. They are listed in any case.",
+)
 
 
 @dataclass(frozen=True)

@@ -62,12 +62,7 @@ PRIMARY_SECONDS = 120.0
     help="Replace existing tables. The old ones are moved to schemas named SCHEMA__before_ID and kept there.",
 )
 @request.invisible_key
-@option(
-    "--accept-missing",
-    type=click.BOOL,
-    default=False,
-    help="Succeed even if the server refuses some objects of the backup. They are listed in any case.",
-)
+@request.accept_missing
 @option("--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that load rows.")
 @recovery_options
 @option(
@@ -164,8 +159,8 @@ def restore(
         share_partial_revokes(_primary(kube, cluster))
     if done.verdict == "incomplete" and not accept_missing:
         raise Incomplete(
-            f"{cluster} has the backup but for this: {done.missing_objects}. The log tells the server's "
-            "reason for each. Make them by hand, or set accept-missing=true where they are not needed.",
+            f"{cluster} is restored, but these objects are missing or differ from the source: {done.missing_objects}. "
+            "The log has the reason for each. Repair them by hand, or set accept-missing=true if they are not needed.",
             done,
         )
     return done

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 from mysql_group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
+from recovery_help import archive_bucket, copy, second_server, source
 from rerun_help import pytest_runtest_setup
 
-__all__ = ["pytest_runtest_setup"]
+__all__ = ["archive_bucket", "copy", "pytest_runtest_setup", "second_server", "source"]
 
 HERE = Path(__file__).parent
 SHARED_SERVERS = ("three_members", "one_member")

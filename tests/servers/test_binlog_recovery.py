@@ -7,47 +7,22 @@ from datetime import UTC, datetime
 
 import pytest
 import zstandard
-from backup_server import lone_server, test_address, versity_bucket, wait_for_a_free_name
+from backup_server import wait_for_a_free_name
 from binlog_help import Archived, sql
-from mysql_group import ROOT, as_new
+from mysql_group import as_new
+from recovery_help import recover_into
 
 from steps.binlogs import feed
 from steps.binlogs.documents import DamagedArchive
 from steps.errors import Refused, StepError
 from steps.mysql.gtid import GtidSet
-from steps.restore.recovery import recover
-from steps.restore.rows import Target
 from tiphys.local.mysql import packages
 
 
-@pytest.fixture(scope="module")
-def bucket(versitygw, tmp_path_factory):
-    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 41)) as made:
-        yield made
-
-
-@pytest.fixture(scope="module")
-def second_server(tmp_path_factory):
-    with lone_server(tmp_path_factory.mktemp("copy"), test_address(96, 42)) as made:
-        yield made
-        made.kill()
-
-
 @pytest.fixture
-def copy(second_server, server):
-    as_new(second_server)
-    sql(
-        second_server,
-        "RESET BINARY LOGS AND GTIDS",
-        f"SET GLOBAL server_id={server.server_id}, GLOBAL event_scheduler=ON",
-    )
-    return second_server
-
-
-@pytest.fixture
-def shop(server, bucket):
+def shop(server, archive_bucket):
     as_new(server)
-    cluster = Archived([server], bucket)
+    cluster = Archived([server], archive_bucket)
     cluster.commit("CREATE SCHEMA shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY, note LONGBLOB)", order(1))
     return cluster
 
@@ -58,11 +33,6 @@ def order(number):
 
 def orders(server):
     return [number for (number,) in sql(server, "SELECT id FROM shop.orders ORDER BY id")]
-
-
-def recover_into(copy, cluster, **target):
-    cluster.catch_up()
-    return recover(Target(copy.address, ROOT), cluster.plan(**target))
 
 
 def channels(server):
@@ -84,21 +54,34 @@ def test_a_recovery_ends_just_before_the_mistake_and_takes_the_backup_before_it(
     assert not channels(copy)
 
 
-def test_what_clashes_with_a_skipped_transaction_is_named_and_a_second_run_goes_on(shop, copy):
+def test_a_conflict_with_a_skipped_transaction_is_refused_and_the_advised_skip_resolves_it(shop, copy):
     shop.back_up()
-    applied = shop.commit(order(2))
+    shop.commit(order(2))
     mistake = shop.commit("DROP TABLE shop.orders")
     repair = shop.commit("CREATE TABLE shop.orders (id INT PRIMARY KEY, note LONGBLOB)")
     shop.commit(order(3))
-    with pytest.raises(StepError, match=f"already exists.*add {repair} to skip-gtid"):
+    with pytest.raises(Refused, match=f"already exists.*add {repair} to skip-gtid"):
         recover_into(copy, shop, skip=mistake)
-    assert not channels(copy)
-    with pytest.raises(Refused, match=f"has applied {applied} already"):
-        recover_into(copy, shop, skip=mistake | repair | applied)
-    recover_into(copy, shop, skip=mistake | repair)
+    assert not {("shop",), ("tiphys",)} & set(sql(copy, "SHOW SCHEMAS"))
+    assert recover_into(copy, shop, skip=mistake | repair).verdict == "complete"
     assert orders(copy) == [1, 2, 3]
     ((gtids, scheduler),) = sql(copy, "SELECT @@gtid_executed, @@event_scheduler")
     assert GtidSet.parse(gtids).contains(shop.executed()) and scheduler == "ON"
+
+
+def test_a_conflict_that_only_the_server_finds_is_named_and_a_second_run_goes_on(shop, copy):
+    shop.back_up()
+    applied = shop.commit(order(2))
+    mistake = shop.commit("TRUNCATE shop.orders")
+    duplicate = shop.commit(order(1))
+    shop.commit(order(3))
+    with pytest.raises(StepError, match=f"Duplicate entry.*add {duplicate} to skip-gtid, which loses"):
+        recover_into(copy, shop, skip=mistake)
+    assert not channels(copy)
+    with pytest.raises(Refused, match=f"has applied {applied} already"):
+        recover_into(copy, shop, skip=mistake | duplicate | applied)
+    recover_into(copy, shop, skip=mistake | duplicate)
+    assert orders(copy) == [1, 2, 3]
 
 
 @pytest.mark.parametrize("encrypted", [False, True])

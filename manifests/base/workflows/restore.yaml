@@ -54,7 +54,7 @@ spec:
           - "false"
         value: "false"
       - name: accept-missing
-        description: Succeed even if the server refuses some objects of the backup. They are listed in any case.
+        description: Succeed even if the server refuses some objects of the backup, or if they conflict with skipped transactions or excluded tables. They are listed in any case.
         enum:
           - "true"
           - "false"
@@ -182,6 +182,7 @@ spec:
           - "--servers={{inputs.parameters.servers}}"
           - "--clone={{inputs.parameters.clone}}"
           - "--mycnf={{inputs.parameters.mycnf}}"
+          - "--accept-missing={{inputs.parameters.accept-missing}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -323,6 +324,7 @@ spec:
           - name: servers
           - name: clone
           - name: mycnf
+          - name: accept-missing
       outputs:
         parameters:
           - name: found
@@ -769,6 +771,8 @@ spec:
                   value: '{{workflow.parameters.clone}}'
                 - name: mycnf
                   value: '{{workflow.parameters.mycnf}}'
+                - name: accept-missing
+                  value: '{{workflow.parameters.accept-missing}}'
             template: find-backup
             when: '{{workflow.parameters.create}} == true'
         - - name: deploy-cluster

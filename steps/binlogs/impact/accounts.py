@@ -28,7 +28,9 @@ class Accounts:
 
     def __init__(self, catalog: Catalog, existence: Existence, is_replayed: Callable[[str], bool]) -> None:
         self._catalog, self._existence, self._is_replayed = catalog, existence, is_replayed
-        self._with_skips: set[Account] = set()
+        self._left_out: set[str] = set()
+        """The schemas on which a grant was left out. Only there may a REVOKE find nothing: elsewhere, that error shows
+        that the source had partial_revokes."""
         self._can_create: dict[tuple[Account, Name], bool] = {}
         """The CREATE privileges on tables in the copy; false if one is borrowed."""
 
@@ -52,7 +54,7 @@ class Accounts:
         was_absent = any(_subject(one) in self._existence.only_in_source for one in (*others, *change.roles))
         self._follow_names(statement, others, applied)
         if not applied:
-            self._with_skips.update(others)
+            self._left_out.update([change.on_schema] if statement.verb == "GRANT" and change.on_schema else [])
             return OMIT
         if statement.verb == "GRANT":
             return self._grant(statement, change)
@@ -95,8 +97,6 @@ class Accounts:
                 self._existence.dropped(_subject(old), in_copy=applied)
             if new:
                 self._existence.created(_subject(new), in_copy=applied)
-            if old and new and old in self._with_skips:
-                self._with_skips.add(new)
             for key in [key for key in self._can_create if key[0] == old and applied]:
                 granted = self._can_create.pop(key)
                 self._can_create.update({(new, key[1]): granted} if new else {})
@@ -126,7 +126,7 @@ class Accounts:
         for account, table in list(self._can_create) if change.privileges & _WITH_CREATE else ():
             if account in change.accounts and (everything or table == change.on):
                 del self._can_create[account, table]
-        may_be_absent = change.on is not None or not self._with_skips.isdisjoint(change.accounts)
+        may_be_absent = change.on is not None or change.on_schema in self._left_out
         if may_be_absent and statement.body.peek().word != "IF":
             return Rewrite(replace_tokens(statement.sql, {statement.body.tokens[0]: "REVOKE IF EXISTS"}))
         return None

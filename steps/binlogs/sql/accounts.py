@@ -39,6 +39,7 @@ class AccountChange:
         on_columns: Whether one of them is limited to columns.
         on: The table or program that they are about; None for a schema or the whole server.
         on_kind: TABLE, or the kind of program.
+        on_schema: The schema, if they are about a whole one.
     """
 
     accounts: list[Account]
@@ -47,6 +48,7 @@ class AccountChange:
     on_columns: bool = False
     on: Name | None = None
     on_kind: str = "TABLE"
+    on_schema: str = ""
 
 
 def parse_account_change(statement: Statement) -> AccountChange | None:
@@ -71,6 +73,7 @@ def parse_account_change(statement: Statement) -> AccountChange | None:
         change.on_kind = body.accept("TABLE", "PROCEDURE", "FUNCTION", "LIBRARY") or "TABLE"
         name = body.name()
         change.on = name if body.peek(-1).word != "*" and "PROXY" not in change.privileges else None
+        change.on_schema = name.schema if body.peek(-1).word == "*" and name.schema != "*" else ""
         body.skip_to(_ACCOUNTS_FOLLOW[kind])
     change.accounts = _read_account_list(body).accounts
     return change

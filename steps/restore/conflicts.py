@@ -1,0 +1,98 @@
+"""Finds the conflicts of a recovery before any row is loaded, and replays around those that the user accepts."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from steps.binlogs.impact.analysis import Copy, analyze
+from steps.binlogs.impact.checks import TransactionRefused, log_conflicts, read_copy, refuse_conflicts
+from steps.binlogs.impact.script import Script
+from steps.binlogs.plan import RecoveryPlan
+from steps.binlogs.recovery_state import RecoveryState
+from steps.binlogs.replay import replay
+from steps.binlogs.values import parse_gtid
+from steps.dumps.encryption import Keyring
+from steps.dumps.metadata import RestorePlan
+from steps.errors import StepError
+from steps.log import log
+from steps.mysql.gtid import Gtid, GtidSet
+from steps.restore.replay_settings import replay_relaxed
+from steps.restore.rows import Target
+
+_DATA_ERRORS = frozenset(
+    {1032, 1048, 1062, 1138, 1264, 1265, 1406, 1451, 1452, 1526, 3819, 13146}  # rows and constraints
+    | {1050, 1051, 1054, 1060, 1061, 1068, 1072, 1091, 1146, 1356, 1553, 1701, 1824, 1826, 3730, 3822}  # definitions
+    | {1481, 1493, 1503, 1507, 1517, 1737}  # partitions
+    | {1304, 1305, 1359, 1360, 1396, 1410, 1537, 1539}  # programs and accounts
+)
+"""Errors of the applier that a skipped transaction can cause. Others, such as a full disk, always stop the replay."""
+
+
+def foresee(
+    plan: RecoveryPlan, dump: RestorePlan, administrator: str, invisible_key: bool, accept_missing: bool
+) -> Script:
+    """Analyze a plan whose backup has not been loaded yet, and log its conflicts.
+
+    Raises:
+        Refused: It has conflicts, and they are not accepted.
+    """
+    fold_case = dump.settings.variables.get("lower_case_table_names", "0") != "0"
+    copy = Copy(administrator=administrator, invisible_key=invisible_key, fold_case=fold_case)
+    return _analyze(plan, copy, dump, accept_missing)
+
+
+def replay_around_conflicts(
+    connection: Any,
+    target: Target,
+    plan: RecoveryPlan,
+    state: RecoveryState,
+    script: Script | None,
+    accept_missing: bool,
+) -> tuple[dict[Gtid, list[str]], list[str]]:
+    """Replay a plan into a server that has its backup; `script` is that of `foresee`, if this run has one.
+
+    Some conflicts with a skipped transaction depend on rows that only the server knows, such as a key that is inserted
+    again after a skipped TRUNCATE. If conflicts are accepted, the table is then named, and the replay goes on.
+
+    Returns:
+        The transactions that were withheld, and the objects that differ from the source.
+    """
+    copy = read_copy(connection, target.credentials.user)
+    if script is None or copy.missing or copy.fold_case:
+        # An incomplete load has its own conflicts. They are no reason to stop, because the run fails for it anyway.
+        script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
+    # Before the replay: a later run must not apply them out of order.
+    state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
+    state.save(connection)
+    while True:
+        try:
+            run = partial(replay, target.host, target.credentials, plan, Keyring.read(os.environ), script)
+            return replay_relaxed(connection, target, state, run), [conflict.subject for conflict in script.conflicts]
+        except TransactionRefused as error:
+            if not plan.skipped or error.number not in _DATA_ERRORS or state.refused.get(error.gtid) == "":
+                raise
+            if not accept_missing:
+                raise StepError(
+                    f"{error} If a skipped transaction is the cause, accept-missing=true leaves out this and all later "
+                    "changes of the affected tables, and names them."
+                ) from error
+            log("transaction-refused", gtid=error.gtid, error=error.number, reason=error.detail)
+            # The message usually names the table. If that does not help, all tables of the transaction are given up.
+            state.refused[error.gtid] = "" if error.gtid in state.refused else error.detail
+            state.save(connection)
+            script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing)
+
+
+def _analyze(plan: RecoveryPlan, copy: Copy, dump: RestorePlan | None, accept_missing: bool) -> Script:
+    script = analyze(plan, Keyring.read(os.environ), copy, dump)
+    if not accept_missing:
+        refuse_conflicts(script)
+    log_conflicts(script)
+    return script
+
+
+def _refusals(state: RecoveryState) -> dict[Gtid, str]:
+    return {parse_gtid("refused", gtid): message for gtid, message in state.refused.items()}

@@ -1,0 +1,49 @@
+"""Fixtures for tests that recover the archive of the shared server into a second one."""
+
+import pytest
+from backup_server import lone_server, test_address, versity_bucket
+from binlog_help import Archived, sql
+from mysql_group import ROOT, as_new
+
+from steps.restore.recovery import recover
+from steps.restore.rows import Target
+
+
+@pytest.fixture(scope="session")
+def archive_bucket(versitygw, tmp_path_factory):
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 41)) as made:
+        yield made
+
+
+@pytest.fixture(scope="session")
+def second_server(tmp_path_factory):
+    with lone_server(tmp_path_factory.mktemp("copy"), test_address(96, 42)) as made:
+        yield made
+
+
+@pytest.fixture
+def copy(second_server, server):
+    """Give an empty server that is in no group, with the server id of the source."""
+    empty(second_server)
+    sql(second_server, f"SET GLOBAL server_id={server.server_id}, GLOBAL event_scheduler=ON")
+    return second_server
+
+
+@pytest.fixture
+def source(server, archive_bucket):
+    """Give the shared server as an archived cluster with the empty schema app."""
+    as_new(server)
+    cluster = Archived([server], archive_bucket)
+    cluster.commit("CREATE SCHEMA app")
+    return cluster
+
+
+def empty(server):
+    as_new(server)
+    sql(server, "RESET BINARY LOGS AND GTIDS")
+
+
+def recover_into(copy, cluster, *, accept_missing=False, invisible_key=False, **target):
+    cluster.catch_up()
+    plan = cluster.plan(**target)
+    return recover(Target(copy.address, ROOT), plan, accept_missing=accept_missing, invisible_key=invisible_key)

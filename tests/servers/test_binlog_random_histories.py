@@ -1,0 +1,102 @@
+"""Recovers random histories with random excludes and skips, and compares the copy with an oracle.
+
+The oracle is a server that ran the same SQL without the skipped statements. TIPHYS_SEEDS=FIRST-LAST chooses the seeds
+of the long test, which prints the count of each verdict.
+"""
+
+import os
+from collections import Counter
+from contextlib import suppress
+from random import Random, randrange
+
+import mysql.connector
+import pytest
+from binlog_help import Archived
+from mysql_group import ROOT, as_new
+from random_histories import EXCLUDES, RandomHistory
+from recovery_help import empty, recover_into
+from server_state import GRANT_TABLES, differences, read_state
+
+from steps.dumps.server_schema import Selection
+from steps.mysql.connection import query, session
+from steps.mysql.gtid import GtidSet
+
+
+def check_history(seed, source, copy, bucket):
+    """Return the kind of the history and the verdict of its recovery."""
+    random = Random(seed)
+    as_new(source)
+    cluster = Archived([source], bucket)
+    exclude = tuple(random.sample(EXCLUDES, random.choice([0, 0, 1, 2])))
+    with session(source.address, 3306, ROOT, read_timeout=200) as connection:
+        history = RandomHistory(connection, random)
+        history.begin()
+        cluster.back_up(exclude=exclude)
+        in_backup = len(history.committed)
+        history.go_on(60)
+    skippable = [one for one in history.committed[in_backup:] if one.skippable]
+    skipped = random.sample(skippable, min(len(skippable), random.choice([0, 1, 1, 2, 3])))
+
+    empty(copy)
+    with session(copy.address, 3306, ROOT, read_timeout=200) as connection:
+        for statement in (sql for one in history.committed if one not in skipped for sql in one.statements):
+            with suppress(mysql.connector.Error):  # it can depend on a skipped one
+                query(connection, statement)
+    oracle = read_state(copy.address, ROOT.user, ROOT.password)
+
+    empty(copy)
+    script = "\n".join(
+        f"{'SKIPPED' if one in skipped else 'BACKUP' if number < in_backup else ''} "
+        f"{str(one.gtids).rpartition(':')[2]} {'; '.join(one.statements)}"
+        for number, one in enumerate(history.committed)
+    )
+    skip = GtidSet.of(gtid for one in skipped for gtid in one.gtids)
+    try:
+        done = recover_into(copy, cluster, skip=skip, accept_missing=True)
+        named = {tuple(one.split()[1].split(".")) for one in done.missing_objects.split(", ") if one}
+        recovered = read_state(copy.address, ROOT.user, ROOT.password)
+        wanted = Selection(exclude=exclude)
+        assert [key for key in recovered if key[0] == "tables" and not wanted.table(*key[1:])] == []
+        assert differences(comparable(oracle, wanted, named), comparable(recovered, wanted, named)) == []
+        assert (done.verdict == "complete") == (not named)
+        assert done.verdict == "complete" or skipped or exclude
+    except Exception as error:
+        error.add_note(f"seed {seed}, exclude {exclude}\n{script}")
+        raise
+    return " and ".join(filter(None, [skipped and "skips", exclude and "excludes"])) or "plain", done.verdict
+
+
+def comparable(state, wanted, named):
+    """Return the objects that the user wants and the run has not named."""
+    kept = {}
+    for (kind, *name), attributes in state.items():
+        if kind in GRANT_TABLES:
+            relevant = not any((part,) in named for part in name[::2] if kind == "role_edges" or part == name[0])
+        elif kind == "schemata":
+            relevant = wanted.schema(name[0])
+        else:  # a view has no columns while its table is excluded
+            of_view = kind == "columns" and ("views", *name[:2]) in state
+            relevant = wanted.table(*name[:2]) and tuple(name[:2]) not in named and not of_view
+        if relevant:
+            kept[kind, *name] = {key: value for key, value in attributes.items() if key not in DEPEND_ON_OTHERS}
+    return kept
+
+
+DEPEND_ON_OTHERS = ("unique_constraint_name", "table_comment", "is_updatable", "checksum")
+"""Attributes that change if a parent table or a view's table is absent, and a checksum that depends on row formats."""
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_random_history_equals_the_oracle_in_all_tables_that_are_not_named(seed, server, copy, archive_bucket):
+    check_history(seed, server, copy, archive_bucket)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(4 * 3600)
+def test_many_random_histories_equal_the_oracle_in_all_tables_that_are_not_named(server, copy, archive_bucket, capsys):
+    start = randrange(10**6)
+    first, last = map(int, os.environ.get("TIPHYS_SEEDS", f"{start}-{start + 199}").split("-"))
+    verdicts = Counter(check_history(seed, server, copy, archive_bucket) for seed in range(first, last + 1))
+    with capsys.disabled():
+        print(f"\nseeds {first}-{last}: {sorted(verdicts.items())}")
+    assert verdicts.total() == last - first + 1

@@ -1,0 +1,142 @@
+"""What a recovery does with the transactions that follow a skipped one."""
+
+import pytest
+from binlog_help import sql
+from recovery_help import recover_into
+
+from steps.binlogs.impact import differences
+from steps.errors import Refused
+
+PEOPLE = "CREATE TABLE app.people (id INT PRIMARY KEY, phone VARCHAR(40), mail VARCHAR(40) UNIQUE, city VARCHAR(40))"
+ANN = "INSERT INTO app.people VALUES (1, '555', 'ann@', 'Oslo')"
+
+
+def verdict(done):
+    return done.verdict, done.missing_objects
+
+
+def test_writes_after_a_skipped_drop_column_land_in_the_right_columns(source, copy):
+    source.commit(PEOPLE, ANN)
+    source.back_up()
+    mistake = source.commit("ALTER TABLE app.people DROP COLUMN phone")
+    source.commit(
+        "INSERT INTO app.people VALUES (2, 'bob@', 'Rome')", "UPDATE app.people SET city = 'Bern' WHERE id = 1"
+    )
+    assert verdict(recover_into(copy, source, skip=mistake)) == ("complete", "")
+    assert sql(copy, "TABLE app.people") == [(1, "555", "ann@", "Bern"), (2, None, "bob@", "Rome")]
+
+
+def test_dropped_columns_of_all_types_keep_their_values_beside_large_and_partial_updates(source, copy):
+    values = {
+        "TINYINT": "1",
+        "MEDIUMINT UNSIGNED": "2",
+        "FLOAT(30)": "1.5",
+        "DECIMAL(20,5)": "2.5",
+        "BIT(9)": "3",
+        "YEAR": "2020",
+        "DATE": "'2020-01-02'",
+        "TIME(2)": "'10:00:00.25'",
+        "TIMESTAMP(6) NULL": "'2020-01-02 03:04:05'",
+        "CHAR(200)": "'c'",
+        "NATIONAL CHAR VARYING(3)": "'n'",
+        "VARBINARY(5)": "'b'",
+        "LONGTEXT": "'t'",
+        "ENUM('a', 'b') NOT NULL DEFAULT 'a'": "'b'",
+        "SET('a', 'b')": "'a,b'",
+        "JSON": "'[1]'",
+        "POINT": "POINT(1, 2)",
+    }
+    names = [f"c{number}" for number in range(len(values))]
+    columns = ", ".join(f"{name} {kind}" for name, kind in zip(names, values, strict=True))
+    source.commit("CREATE TABLE app.t (id INT PRIMARY KEY, KEY ((id + 1)))")
+    source.back_up()
+    source.commit(f"ALTER TABLE app.t ADD ({columns}, doc JSON, data LONGBLOB)")
+    source.commit(f"INSERT INTO app.t VALUES (1, {', '.join(values.values())}, JSON_ARRAY(1, REPEAT('x', 99)), '')")
+    before = sql(source.primary, f"SELECT {', '.join(names)} FROM app.t")
+    mistake = source.commit(f"ALTER TABLE app.t DROP {', DROP '.join(names)}")
+    source.commit("SET binlog_row_value_options = PARTIAL_JSON", "UPDATE app.t SET doc = JSON_SET(doc, '$[0]', 2)")
+    source.commit(
+        "SET binlog_transaction_compression = ON", "INSERT INTO app.t VALUES (2, NULL, REPEAT('y', 17000000))"
+    )
+    assert verdict(recover_into(copy, source, skip=mistake)) == ("complete", "")
+    assert sql(copy, f"SELECT {', '.join(names)} FROM app.t WHERE id = 1") == before
+    kept = "SELECT id, doc, SHA2(data, 256) FROM app.t WHERE id + 1 IN (2, 3) ORDER BY id"
+    assert sql(copy, kept) == sql(source.primary, kept)
+    assert sql(copy, "CHECK TABLE app.t")[0][-1] == "OK"
+
+
+def test_all_conflicts_are_refused_together_before_anything_is_loaded(source, copy):
+    source.commit(PEOPLE, ANN, "CREATE TABLE app.sizes (id INT PRIMARY KEY, size VARCHAR(9))", "CREATE USER clerk")
+    source.commit("CREATE TABLE app.fine (id INT PRIMARY KEY)")
+    source.back_up()
+    mistakes = source.commit("DELETE FROM app.people", "ALTER TABLE app.sizes MODIFY size INT", "DROP USER clerk")
+    conflicts = source.commit(
+        "INSERT INTO app.people VALUES (2, NULL, 'ann@', NULL)",
+        "INSERT INTO app.sizes VALUES (1, 5)",
+        "CREATE USER clerk",
+    )
+    source.commit("INSERT INTO app.fine VALUES (1)", "INSERT INTO app.people (id) VALUES (3)")
+    with pytest.raises(Refused, match=f"app.people: .*app.sizes: .*account clerk: .*add {conflicts} to skip-gtid"):
+        recover_into(copy, source, skip=mistakes)
+    assert ("app",) not in sql(copy, "SHOW SCHEMAS")
+    done = recover_into(copy, source, skip=mistakes, accept_missing=True)
+    assert verdict(done) == ("incomplete", "table app.people, table app.sizes, account clerk")
+    assert sql(copy, "SELECT id FROM app.people ORDER BY id") == [(1,), (3,)] and sql(copy, "TABLE app.fine") == [(1,)]
+
+
+@pytest.mark.parametrize("inserts_skipped", [False, True])
+def test_ids_that_are_used_again_after_a_skipped_truncate_never_change_the_old_rows(source, copy, inserts_skipped):
+    source.commit("CREATE TABLE app.tickets (id INT AUTO_INCREMENT PRIMARY KEY, title VARCHAR(9))")
+    source.commit("INSERT INTO app.tickets VALUES (1, 'old 1')")
+    source.back_up()
+    source.commit("INSERT INTO app.tickets VALUES (2, 'old 2')")
+    skip = source.commit("TRUNCATE app.tickets")
+    inserts = source.commit(
+        "INSERT INTO app.tickets VALUES (1, 'new 1')", "INSERT INTO app.tickets VALUES (2, 'new 2')"
+    )
+    source.commit("UPDATE app.tickets SET title = 'closed' WHERE id = 1", "DELETE FROM app.tickets WHERE id = 2")
+    source.commit("INSERT INTO app.tickets VALUES (3, 'new 3')")
+    done = recover_into(copy, source, skip=skip | inserts if inserts_skipped else skip, accept_missing=True)
+    assert verdict(done) == ("incomplete", "table app.tickets")
+    assert sql(copy, "TABLE app.tickets") == [(1, "old 1"), (2, "old 2"), (3, "new 3")]
+
+
+@pytest.mark.parametrize("max_keys", [differences.MAX_KEYS, 0])
+def test_a_later_update_of_other_columns_does_not_bring_a_skipped_value_back(source, copy, monkeypatch, max_keys):
+    monkeypatch.setattr(differences, "MAX_KEYS", max_keys)
+    source.commit(PEOPLE, ANN)
+    source.back_up()
+    mistake = source.commit("UPDATE app.people SET phone = 'wrong'")
+    (unrelated,) = source.commit("UPDATE app.people SET city = 'Bern'")
+    source.commit("UPDATE app.people SET phone = CONCAT('+1 ', phone)")
+    with pytest.raises(Refused, match="app.people: .* may be based on them"):
+        recover_into(copy, source, skip=mistake)
+    assert verdict(recover_into(copy, source, skip=mistake, until_gtid=unrelated)) == ("complete", "")
+    assert sql(copy, "TABLE app.people") == [(1, "555", "ann@", "Bern")]
+
+
+def test_a_duplicate_that_only_the_server_finds_is_named_if_conflicts_are_accepted(source, copy):
+    source.commit(PEOPLE, ANN, "CREATE TABLE app.fine (id INT PRIMARY KEY)")
+    source.back_up()
+    mistake = source.commit("TRUNCATE app.people")
+    source.commit("BEGIN", "INSERT INTO app.people (id) VALUES (1)", "INSERT INTO app.fine VALUES (1)", "COMMIT")
+    source.commit("UPDATE app.people SET city = 'Bern'")
+    assert verdict(recover_into(copy, source, skip=mistake, accept_missing=True)) == ("incomplete", "table app.people")
+    assert sql(copy, "TABLE app.people") == [(1, "555", "ann@", "Oslo")] and sql(copy, "TABLE app.fine") == [(1,)]
+
+
+def test_rows_that_a_skipped_delete_has_kept_do_not_become_orphans_unnoticed(source, copy):
+    source.commit(PEOPLE, ANN, "INSERT INTO app.people (id) VALUES (2)")
+    source.commit(
+        "CREATE TABLE app.notes (id INT PRIMARY KEY, person INT,"
+        " FOREIGN KEY (person) REFERENCES people (id) ON DELETE CASCADE)",
+        "INSERT INTO app.notes VALUES (1, 1), (2, 2)",
+    )
+    source.back_up()
+    mistake = source.commit("DELETE FROM app.notes WHERE id = 1")
+    (unrelated,) = source.commit("DELETE FROM app.people WHERE id = 2")
+    source.commit("DELETE FROM app.people WHERE id = 1")
+    with pytest.raises(Refused, match="table app.notes: .* removes a row of app.people"):
+        recover_into(copy, source, skip=mistake)
+    assert verdict(recover_into(copy, source, skip=mistake, until_gtid=unrelated)) == ("complete", "")
+    assert sql(copy, "TABLE app.notes") == [(1, 1)]
