@@ -34,6 +34,8 @@ def to_xml(result: Result) -> bytes:
     case(f"writes stop for at most {budget:g} s", longest, "" if proves_nothing else too_long, skipped=proves_nothing)
     lost = f"{result.lost} acknowledged writes lost, {allowed} allowed" if result.lost > allowed else ""
     case(f"at most {allowed} acknowledged writes are lost", 0.0, lost, skipped=v is None)
+    if v and v.diverged:
+        case("the members agree", 0.0, v.divergence_report)
     degraded = m.end_reason if m.end == "timeout" else "; ".join(v.unchecked) if v else ""
     case("redundancy comes back", 0.0, "" if proves_nothing else degraded, skipped=proves_nothing)
     return suite.to_xml()

@@ -74,7 +74,7 @@ def context(result: Result) -> dict[str, Any]:
         "limits": limits(result),
         "span_names": SPANS,
         "milliseconds": milliseconds,
-        "missing": Counter(pod for lost in v.lost for pod in lost.missing_on) if v else Counter(),
+        "missing": Counter(pod for one in [*v.lost_everywhere, *v.diverged] for pod in one.missing_on) if v else {},
         "seconds": seconds,
     }
 
@@ -98,6 +98,8 @@ def tiles(result: Result) -> list[Tile]:
             "" if v is None else "bad" if len(v.lost) > allowed else "good",
         ),
     ]
+    if v and v.diverged:
+        shown[1] = Tile("Diverged rows", str(len(v.diverged)), f"{len(v.lost_everywhere)} lost on all members", "bad")
     if result.reads is not None:
         note_on_client = (
             f"one client {seconds(result.worst_reader)}" if result.worst_reader - result.reads.longest >= 1.0 else ""

@@ -167,9 +167,9 @@ def to_json(result: Result) -> dict[str, Any]:
     title, seconds after the fault or null, note); ``phases`` (key, title, start after the fault, seconds);
     ``application`` (what its users felt, see :func:`steps.workload.http_summary.to_json`, or null); ``copies``
     (the ledger on each member); ``evictions`` (of a drain: each pod and its times) and ``placement`` (after it: members
-    that shared a node); ``lost`` (client, sequence, missing_on); ``slow_writes`` (start and end after fault, seconds,
-    median_ms, normal_ms, open, meanwhile); ``advice``; ``parameters``, ``settings``, ``versions``; ``measuring``
-    (jitter, stalls, holes, how the fault was seen to end).
+    that shared a node); ``lost`` and ``diverged`` (client, sequence, missing_on); ``slow_writes`` (start and end after
+    fault, seconds, median_ms, normal_ms, open, meanwhile); ``advice``; ``parameters``, ``settings``, ``versions``;
+    ``measuring`` (jitter, stalls, holes, how the fault was seen to end).
     """
     m, v = result.measurement, result.verification
     fault_at = m.injected_at or 0.0
@@ -223,6 +223,7 @@ def to_json(result: Result) -> dict[str, Any]:
         "evictions": m.evictions,
         "placement": m.placement,
         "lost": [vars(lost) for lost in v.lost] if v else [],
+        "diverged": [vars(write) for write in v.diverged] if v else [],
         "slow_writes": [
             {
                 "start": after(slow.start),

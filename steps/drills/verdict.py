@@ -1,7 +1,7 @@
 """The verdict on a drill: a function of what was measured and verified, with its reasons in plain sentences.
 
-- FAIL: an acknowledged write is lost beyond the budget (whatever else happened), writes stopped for longer than the
-  budget, or redundancy did not come back in time.
+- FAIL: the members have diverged or an acknowledged write is lost beyond the budget (whatever else happened), writes
+  stopped for longer than the budget, or redundancy did not come back in time.
 - ABORTED: the drill was stopped before its end.
 - INVALID: the drill proves nothing: no proof that the fault landed, a gap in the measurement that could have changed
   the result, or no proof that the fault ended, also where the drill was stopped.
@@ -58,7 +58,8 @@ def judge(
     failed = _failures(measurement, writes, verification, budget, allowed)
     gaps = _gaps(measurement, writes, verification, budget)
     landed = measurement.proof is not None
-    if lost is not None and lost > allowed:
+    diverged = verification.divergence if verification else ""
+    if diverged or (lost is not None and lost > allowed):
         outcome = Outcome.FAIL
     elif measurement.still_acting:
         outcome = Outcome.INVALID
@@ -89,7 +90,8 @@ def judge(
         reasons.append("Every member is ONLINE again.")
     reasons += [app.sentence()] if app and measurement.injected_at is not None else []
     reasons += _notes(writes, verification) + [sentence(period, measurement.injected_at or 0.0) for period in slow]
-    return Verdict(outcome, _sentence(outcome, measurement, writes, lost), tuple(reasons))
+    summary = f"The members have diverged: {diverged}." if diverged else _sentence(outcome, measurement, writes, lost)
+    return Verdict(outcome, summary, tuple(reasons))
 
 
 def _no_proof(measurement: Measurement) -> str:
@@ -102,11 +104,12 @@ def _no_proof(measurement: Measurement) -> str:
 def _failures(
     measurement: Measurement, writes: Downtime, verification: Verification | None, budget: float, allowed: int
 ) -> list[str]:
-    reasons = []
-    if verification and len(verification.lost) > allowed:
-        pods = sorted({pod for lost in verification.lost for pod in lost.missing_on})
+    reasons = [verification.divergence_report] if verification and verification.diverged else []
+    lost = verification.lost_everywhere if verification else []
+    if len(lost) > allowed:
+        pods = sorted({pod for write in lost for pod in write.missing_on})
         reasons.append(
-            f"{count(len(verification.lost), 'acknowledged write').capitalize()} lost, {allowed} allowed; "
+            f"{count(len(lost), 'acknowledged write').capitalize()} lost, {allowed} allowed; "
             f"missing on {', '.join(pods)}."
         )
     if writes.longest > budget:

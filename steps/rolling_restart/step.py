@@ -270,6 +270,8 @@ def _restart_and_measure(
         raise
     run.complete()
     impact = run.measure()
+    if impact is not None and impact.verification.diverged:
+        raise VerdictFail(f"All servers were restarted. {impact.verification.divergence_report}")
     if impact is not None and impact.lost:
         lost = count(impact.lost, "acknowledged write")
         raise VerdictFail(

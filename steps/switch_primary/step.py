@@ -235,7 +235,10 @@ class _Switch:
             *(f"  {line}" for line in (impact.lines() if impact else ["nothing was measured"])),
             *_reasons(self._choice),
         ]
-        return _outputs(self._choice, topology, impact, "\n".join(lines))
+        outputs = _outputs(self._choice, topology, impact, "\n".join(lines))
+        if impact is not None and impact.verification.diverged:
+            raise VerdictFail(f"{new_primary.pod} is the primary now. {impact.verification.divergence_report}", outputs)
+        return outputs
 
     def _wait_for_routers(self) -> int:
         """Wait until every ready Router sends writes to the new primary; return how many there are."""

@@ -8,7 +8,7 @@ from steps.kube.retry import retry_temporary
 from steps.locks import cluster_lock
 from steps.mysql.connection import Credentials
 from steps.mysql.primary import primary_session
-from steps.workload import ledger_table
+from steps.workload.verification import clear_unless_diverged
 
 CLEANUP_TIMEOUT = 60.0
 """How long this is tried, in seconds; then the exit handler has to do it."""
@@ -24,7 +24,7 @@ def clean_up(kube: Kube, cluster: str, credentials: Credentials, workflow: str, 
     def attempt() -> None:
         if rows:
             with primary_session(kube, cluster, credentials) as connection:
-                ledger_table.clear_all(connection, {workflow})
+                clear_unless_diverged(kube, cluster, credentials, connection, {workflow})
         cluster_lock.release(kube, cluster, workflow)
 
     try:

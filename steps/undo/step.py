@@ -43,7 +43,7 @@ def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -
         undo_entry(kube, entry)
     if resource is None:
         log("cluster-missing", why=f"there is no cluster {cluster}, so nothing of it has to be rolled back")
-    elif not keep_ledger:
+    elif not keep_ledger and (lock is None or lock.workflow == workflow):  # else another run may be writing
         # In multi-primary mode no drill begins, and there is no single primary to wait for.
         seconds = 0.0 if multi_primary.read(resource) is not None else PRIMARY_TIMEOUT
         clear_ledger(kube, resource, {workflow}, seconds=seconds)
@@ -94,7 +94,8 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
 def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:
     """Delete the rows of `runs` from a cluster's ledger, and the ledger once it is empty; return those that had some.
 
-    A cluster that cannot be written to now is skipped: the rows are harmless, and `reap` tries again.
+    A cluster that cannot be written to now is skipped: the rows are harmless, and `reap` tries again. If the
+    members disagree about the rows, they are kept as evidence.
 
     Args:
         kube: of the cluster's namespace.
@@ -105,11 +106,17 @@ def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds:
     Raises:
         Unreachable: the API server does not answer.
     """
-    from steps.workload import ledger_table
+    from steps.mysql.connection import root_credentials
+    from steps.workload.verification import clear_unless_diverged
 
-    cleared = on_primary(kube, cluster, lambda connection: ledger_table.clear_all(connection, runs), seconds) or []
+    name = str(cluster["metadata"]["name"])
+
+    def clear(primary: Any) -> list[str]:
+        return clear_unless_diverged(kube, name, root_credentials(kube, cluster), primary, runs)
+
+    cleared = on_primary(kube, cluster, clear, seconds) or []
     if cleared:
-        log("ledger-cleared", cluster=cluster["metadata"]["name"], runs=cleared)
+        log("ledger-cleared", cluster=name, runs=cleared)
     return cleared
 
 

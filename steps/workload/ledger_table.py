@@ -1,18 +1,29 @@
-"""The ledger's table on the cluster: made, read and cleared on the primary or a member, never through the Router."""
+"""The ledger's table on the cluster: made, read and cleared on the primary or a member, never through the Router.
+
+Rows are never removed with DELETE. A member that lacks one of them would stop its applier with error 1032, even if it
+is absent now and applies the transaction later. Instead, the table is dropped or replaced by a new one.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
 from typing import Any
 
-from steps.mysql.connection import query
+from steps.errors import Temporary
+from steps.log import log
+from steps.mysql.connection import query, quoted
 from steps.workload.write_clients import CREATE
 
-_BATCH = 5000
 _KEPT = -1
-"""The number of no client: its row marks a run that is to be kept."""
+"""The client number of a row that marks a run to be kept."""
+_DIVERGED = 1
+"""The attempt number of such a row if the members disagree about the run's rows."""
 _MISSING = (1049, 1146)
 """Errors of MySQL: no such schema, no such table."""
+_LOCK, _LOCK_SECONDS = "tiphys.ledger", 20
+_DROP_WORK_TABLES = "DROP TABLE IF EXISTS tiphys.ledger_new, tiphys.ledger_old"
 
 
 def exists(connection: Any) -> bool:
@@ -22,36 +33,45 @@ def exists(connection: Any) -> bool:
 
 
 def prepare(connection: Any, run: str) -> None:
-    """Make the table where it is missing, without rows of this run (an attempt before may have left some)."""
-    for statement in CREATE:
-        query(connection, statement)
-    clear(connection, run)
+    """Create the table if it is missing, and remove rows that an earlier attempt of this run left.
+
+    A ledger with evidence of diverged members is renamed first, which preserves each member's own rows.
+    """
+    with _exclusive(connection):
+        _create(connection)
+        if _has_evidence(connection):
+            name = f"tiphys.ledger_evidence_{datetime.now(UTC):%Y%m%d_%H%M%S_%f}"
+            query(connection, f"RENAME TABLE tiphys.ledger TO {name}")
+            log("ledger-evidence-moved", table=name)
+            _create(connection)
+        clear(connection, run)
 
 
 def clear(connection: Any, run: str) -> int:
-    """Delete the rows of a run, in batches that a group's transaction limit takes; return how many."""
-    deleted = 0
-    while True:
-        cursor = connection.cursor()
-        try:
-            cursor.execute(f"DELETE FROM tiphys.ledger WHERE run = %s LIMIT {_BATCH}", (run,))
-            deleted += int(cursor.rowcount)
-            if cursor.rowcount < _BATCH:
-                return deleted
-        finally:
-            cursor.close()
+    """Remove the rows of a run and return their number. A ledger with evidence is left as it is."""
+    with _exclusive(connection):
+        rows = 0 if _has_evidence(connection) else _row_counts(connection).get(run, 0)
+        if rows:
+            _rebuild_without(connection, {run})
+        return rows
 
 
 def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
-    """Delete the rows of `runs`, and the ledger once it is empty; return those that had some. Two may do so at once."""
+    """Remove the rows of `runs`, and the ledger if it has no others; return the runs that had rows.
+
+    A ledger with evidence is left as it is. Concurrent calls are safe.
+    """
     import mysql.connector
 
     try:
-        if not exists(connection):
-            return []
-        cleared = [run for run in runs if clear(connection, run)]
-        drop_if_empty(connection)
-        return cleared
+        with _exclusive(connection):
+            if not exists(connection) or _has_evidence(connection):
+                return []
+            present = _row_counts(connection)
+            cleared = [run for run in runs if run in present]
+            if not _drop_if_only(connection, runs) and cleared:
+                _rebuild_without(connection, cleared)
+            return cleared
     except mysql.connector.Error as error:
         if error.errno in _MISSING:
             return []  # somebody else has dropped it just now
@@ -61,6 +81,35 @@ def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
 def keep(connection: Any, run: str) -> None:
     """Mark a run's rows as wanted, so that `runs` does not offer them for deletion."""
     query(connection, f"INSERT IGNORE INTO tiphys.ledger VALUES (%s, {_KEPT}, 0)", (run,))
+
+
+def keep_as_evidence(connection: Any, run: str) -> None:
+    """Record that the members disagree about a run's rows. No cleanup changes the table after that."""
+    with _exclusive(connection):
+        query(connection, f"INSERT IGNORE INTO tiphys.ledger VALUES (%s, {_KEPT}, {_DIVERGED})", (run,))
+
+
+def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
+    """Return the number and checksum of this server's rows for each table and run that is kept as evidence."""
+    import mysql.connector
+
+    tables = (
+        "SELECT table_name FROM information_schema.tables"
+        " WHERE table_schema = 'tiphys' AND table_name REGEXP '^ledger(_evidence_[0-9_]+)?$'"
+    )
+    found = {}
+    for (name,) in query(connection, tables):
+        sql = (
+            f"SELECT run, SUM(client <> {_KEPT}), SUM(IF(client = {_KEPT}, 0, CRC32(CONCAT(client, ':', attempt))))"
+            f" FROM tiphys.{quoted(name)} GROUP BY run HAVING SUM(client = {_KEPT} AND attempt = {_DIVERGED})"
+        )
+        try:
+            for run, rows, checksum in query(connection, sql):
+                found[f"tiphys.{name}", str(run)] = int(rows), int(checksum)
+        except mysql.connector.Error as error:
+            if error.errno not in _MISSING:  # a cleanup may drop the ledger at any time
+                raise
+    return found
 
 
 def runs(connection: Any) -> list[str]:
@@ -77,10 +126,74 @@ def ids(connection: Any, run: str) -> set[tuple[int, int]]:
 
 def drop_if_empty(connection: Any) -> bool:
     """Drop the table, and the schema if nothing else is in it, once no run has rows; return whether it did."""
-    if query(connection, "SELECT 1 FROM tiphys.ledger LIMIT 1"):
-        return False
-    query(connection, "DROP TABLE IF EXISTS tiphys.ledger")
-    sql = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'tiphys' LIMIT 1"
-    if not query(connection, sql):
+    with _exclusive(connection):
+        return _drop_if_only(connection, ())
+
+
+def _create(connection: Any) -> None:
+    for statement in CREATE:
+        query(connection, statement)
+
+
+def _has_evidence(connection: Any) -> bool:
+    sql = f"SELECT 1 FROM tiphys.ledger WHERE client = {_KEPT} AND attempt = {_DIVERGED} LIMIT 1"
+    return bool(query(connection, sql))
+
+
+def _row_counts(connection: Any) -> dict[str, int]:
+    return dict(query(connection, "SELECT run, COUNT(*) FROM tiphys.ledger GROUP BY run"))
+
+
+def _drop_if_only(connection: Any, runs: Collection[str]) -> bool:
+    """Drop the ledger unless it has rows of other runs, and the schema if it is then empty."""
+    with _write_lock(connection, "tiphys.ledger"):
+        if _row_counts(connection).keys() - set(runs):
+            return False
+        query(connection, "DROP TABLE IF EXISTS tiphys.ledger")
+    tables = query(connection, "SELECT table_name FROM information_schema.tables WHERE table_schema = 'tiphys'")
+    if all(name in ("ledger_new", "ledger_old") for (name,) in tables):
         query(connection, "DROP SCHEMA IF EXISTS tiphys")
     return True
+
+
+def _rebuild_without(connection: Any, runs: Collection[str]) -> None:
+    """Replace the ledger by a copy that has only the rows of other runs."""
+    query(connection, _DROP_WORK_TABLES)
+    _create(connection)  # RENAME TABLE would stop a member that lacks the table
+    query(connection, "CREATE TABLE tiphys.ledger_new LIKE tiphys.ledger")
+    with _write_lock(connection, "tiphys.ledger", "tiphys.ledger_new"):
+        # One transaction per client stays far below the group's transaction size limit.
+        copy = "INSERT INTO tiphys.ledger_new SELECT * FROM tiphys.ledger WHERE run = %s AND client = %s"
+        for run, client in query(connection, "SELECT DISTINCT run, client FROM tiphys.ledger"):
+            if run not in runs:
+                query(connection, copy, (run, client))
+        query(connection, "RENAME TABLE tiphys.ledger TO tiphys.ledger_old, tiphys.ledger_new TO tiphys.ledger")
+    query(connection, _DROP_WORK_TABLES)
+
+
+@contextmanager
+def _exclusive(connection: Any) -> Iterator[None]:
+    """Serialize changes of the table, such as those of an exit handler and of reap. Reentrant."""
+    if query(connection, "SELECT GET_LOCK(%s, %s)", (_LOCK, _LOCK_SECONDS))[0][0] != 1:
+        raise Temporary(f"Another run has been clearing tiphys.ledger for {_LOCK_SECONDS} s. Try again.")
+    with _finally(connection, f"DO RELEASE_LOCK('{_LOCK}')"):
+        yield
+
+
+@contextmanager
+def _write_lock(connection: Any, *tables: str) -> Iterator[None]:
+    """Block clients, so that no write is acknowledged and then dropped with the table."""
+    query(connection, f"LOCK TABLES {', '.join(f'{table} WRITE' for table in tables)}")
+    with _finally(connection, "UNLOCK TABLES"):
+        yield
+
+
+@contextmanager
+def _finally(connection: Any, release: str) -> Iterator[None]:
+    import mysql.connector
+
+    try:
+        yield
+    finally:
+        with suppress(mysql.connector.Error):  # a lost connection has released its locks
+            query(connection, release)

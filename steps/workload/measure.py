@@ -8,9 +8,9 @@
     impact.write_downtime, impact.of["switch"], impact.lost
 
 The clients are those of a drill's ledger, and so are the definitions (:mod:`steps.workload.downtime`) and the search
-for lost writes (:mod:`steps.workload.verification`). What they wrote is deleted at the end, whatever happened. Users of
-an application (:mod:`steps.workload.http_clients`) may be watched on the same clock; how it answers keeps nobody from
-anything.
+for lost writes (:mod:`steps.workload.verification`). Their rows are removed at the end, unless the members disagree
+about them. An application (:mod:`steps.workload.http_clients`) may be watched on the same clock; its answers never stop
+the runbook.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from steps.workload.downtime import Downtime, downtime
 from steps.workload.http_clients import HttpClients
 from steps.workload.http_summary import HttpAvailability, summarize
 from steps.workload.steady_state import STEADY_LIMIT_SECONDS, steady_since, unsteady
-from steps.workload.verification import Verification, verify
+from steps.workload.verification import Verification, clear_unless_diverged, verify
 from steps.workload.write_clients import ClientHistory, ClientRecord, Endpoint, WorkloadClients
 
 INTERVAL_SECONDS = 0.02
@@ -103,6 +103,8 @@ class MeasuredImpact:
             f"writes: {verification.acknowledged} acknowledged, {'?' if self.lost is None else self.lost} lost, "
             f"{verification.in_doubt} in doubt",
         ]
+        if verification.diverged:
+            lines.append("the members have diverged: see tiphys.ledger")
         if self.application is not None:
             before = self.application.spans["before"]
             lines += [
@@ -326,4 +328,4 @@ class WorkloadMeasurement:
             if prepare:
                 ledger_table.prepare(connection, self._run)
             else:
-                ledger_table.clear_all(connection, {self._run})
+                clear_unless_diverged(self._kube, self._cluster, self._credentials, connection, {self._run})

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 import mysql.connector
 
@@ -23,6 +25,10 @@ CATCH_UP_SECONDS = 60
 """How long a member may take to apply what the primary has; 15 to 30 s after a fault are nothing unusual."""
 FIND_SECONDS = 60.0
 """How long a primary is waited for."""
+CLEANUP_CATCH_UP_SECONDS = 5
+"""The same limit as `CATCH_UP_SECONDS` for the comparison before a cleanup, which must not delay other cleanups."""
+REREAD_SECONDS = 0.5
+"""Pause before a disagreement is confirmed: a secondary may commit a transaction just before the primary does."""
 
 
 @dataclass(frozen=True)
@@ -52,7 +58,7 @@ class LedgerCopy:
 
 @dataclass(frozen=True)
 class LostWrite:
-    """An acknowledged write that is missing.
+    """A write that is missing on some or all members.
 
     Attributes:
         client: its client.
@@ -78,6 +84,7 @@ class Verification:
         in_doubt_present: of these, how many are on the primary.
         refused_present: refused writes that are there all the same; more than 0 means that `refused` was no proof.
         unchecked: what could not be looked at, for people; no write counts as safe because of it.
+        diverged: writes, acknowledged or not, that some members have and others lack after they caught up.
     """
 
     copies: list[LedgerCopy] = field(default_factory=list)
@@ -88,6 +95,34 @@ class Verification:
     in_doubt_present: int = 0
     refused_present: int = 0
     unchecked: list[str] = field(default_factory=list)
+    diverged: list[LostWrite] = field(default_factory=list)
+
+    @property
+    def lost_everywhere(self) -> list[LostWrite]:
+        """The lost writes that no member has."""
+        on_some = {(write.client, write.sequence) for write in self.diverged}
+        return [write for write in self.lost if (write.client, write.sequence) not in on_some]
+
+    @property
+    def divergence(self) -> str:
+        """A clause that says how the members disagree; empty if they agree."""
+        if not self.diverged:
+            return ""
+        pods = ", ".join(sorted({pod for write in self.diverged for pod in write.missing_on}))
+        number = len(self.diverged)
+        subject = "1 test row that another member has is" if number == 1 else f"{number} test rows that others have are"
+        return f"{subject} missing on {pods}"
+
+    @property
+    def divergence_report(self) -> str:
+        """Sentences on the members' disagreement and what to do about it; empty if they agree."""
+        if not self.diverged:
+            return ""
+        return (
+            f"The members have diverged: {self.divergence}, although all had executed the primary's GTIDs. The cause "
+            "may be older than this run, and other tables may differ too. The rows are kept in tiphys.ledger on each "
+            "member as evidence. Run check-cluster for the next steps."
+        )
 
     @property
     def in_doubt_absent(self) -> int:
@@ -128,7 +163,15 @@ def compare(
         in_doubt_present=len(in_doubt & primary_ids),
         refused_present=len(record.writes(Outcome.REFUSED) & primary_ids),
         unchecked=unchecked,
+        diverged=_disagreements(ids_by_pod),
     )
+
+
+def _disagreements(ids_by_pod: Mapping[str, set[tuple[int, int]]]) -> list[LostWrite]:
+    on_any = {key for ids in ids_by_pod.values() for key in ids}
+    disputed = {key for ids in ids_by_pod.values() for key in on_any - ids}
+    pods = sorted(ids_by_pod)
+    return [LostWrite(*key, [pod for pod in pods if key not in ids_by_pod[pod]]) for key in sorted(disputed)]
 
 
 def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> Verification:
@@ -148,22 +191,64 @@ def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> V
         silent = [f"{pod}: {why}" for pod, why in topology.unreachable.items()]
         log("primary-missing", group=topology.summary())
         return replace(compare(record, [], {}, topology.expected), unchecked=[topology.summary(), *silent])
-    with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
-        executed = str(query(primary, "SELECT @@global.gtid_executed")[0][0])
-    copies: list[LedgerCopy] = []
-    ids_by_pod: dict[str, set[tuple[int, int]]] = {}
-    with ThreadPoolExecutor(max_workers=len(topology.members)) as pool:
-        futures = [pool.submit(_read, m, topology, credentials, executed, record.run) for m in topology.members]
-        for future in futures:
-            copy, ids = future.result()
-            copies.append(copy)
-            if ids is not None:
-                ids_by_pod[copy.pod] = ids
-            log("member-read", pod=copy.pod, rows=copy.rows, caught_up=copy.caught_up, note=copy.note)
+    copies, ids_by_pod, diverged = _read_and_keep_evidence(topology, credentials, record.run, CATCH_UP_SECONDS)
+    for copy in copies:
+        log("member-read", pod=copy.pod, rows=copy.rows, caught_up=copy.caught_up, note=copy.note)
     if keep_ledger:
         with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
             rows.keep(primary, record.run)
-    return compare(record, copies, ids_by_pod, topology.expected)
+    return replace(compare(record, copies, ids_by_pod, topology.expected), diverged=diverged)
+
+
+def clear_unless_diverged(
+    kube: Kube, cluster: str, credentials: Credentials, primary: Any, runs: Collection[str]
+) -> list[str]:
+    """Remove the rows of `runs` unless the members disagree about them; return the runs whose rows were removed.
+
+    For runs that may have ended without `verify`. `primary` is a connection to the primary.
+
+    Raises:
+        Temporary: the primary went away.
+    """
+    if runs and rows.exists(primary):
+        topology = read_topology(kube, cluster, credentials=credentials)
+        if topology.primary is not None and topology.secondaries:
+            known = {run for table, run in rows.evidence(primary) if table == "tiphys.ledger"}
+            for run in () if known else runs:
+                _read_and_keep_evidence(topology, credentials, run, CLEANUP_CATCH_UP_SECONDS)
+    return rows.clear_all(primary, runs)
+
+
+def _read_and_keep_evidence(
+    topology: Topology, credentials: Credentials, run: str, seconds: int
+) -> tuple[list[LedgerCopy], dict[str, set[tuple[int, int]]], list[LostWrite]]:
+    """Return each member's copy and ids, and the writes that they disagree about, which are then kept as evidence."""
+    assert topology.primary is not None
+    copies, ids_by_pod = _read_members(topology, credentials, run, seconds)
+    suspects = {(write.client, write.sequence) for write in _disagreements(ids_by_pod)}
+    if not suspects:
+        return copies, ids_by_pod, []
+    # A write in doubt may commit while the members are read. It is on all of them at the second reading.
+    time.sleep(REREAD_SECONDS)
+    copies, ids_again = _read_members(topology, credentials, run, seconds)
+    diverged = [write for write in _disagreements(ids_again) if (write.client, write.sequence) in suspects]
+    if diverged:
+        with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
+            rows.keep_as_evidence(primary, run)
+        pods = sorted({pod for write in diverged for pod in write.missing_on})
+        log("ledger-diverged", cluster=topology.cluster, run=run, rows=len(diverged), missing_on=pods)
+    return copies, ids_again, diverged
+
+
+def _read_members(
+    topology: Topology, credentials: Credentials, run: str, seconds: int
+) -> tuple[list[LedgerCopy], dict[str, set[tuple[int, int]]]]:
+    assert topology.primary is not None
+    with session(topology.primary.address, SERVER_PORT, credentials, what=topology.primary.pod) as primary:
+        executed = str(query(primary, "SELECT @@global.gtid_executed")[0][0])
+    with ThreadPoolExecutor(max_workers=len(topology.members)) as pool:
+        read = list(pool.map(lambda one: _read(one, topology, credentials, executed, run, seconds), topology.members))
+    return [copy for copy, _ in read], {copy.pod: ids for copy, ids in read if ids is not None}
 
 
 def _with_primary(kube: Kube, cluster: str, credentials: Credentials) -> Topology:
@@ -177,7 +262,7 @@ def _with_primary(kube: Kube, cluster: str, credentials: Credentials) -> Topolog
 
 
 def _read(
-    member: Member, topology: Topology, credentials: Credentials, executed: str, run: str
+    member: Member, topology: Topology, credentials: Credentials, executed: str, run: str, catch_up_seconds: int
 ) -> tuple[LedgerCopy, set[tuple[int, int]] | None]:
     """Wait until a member has what the primary had, then read its ids; None where it cannot be read."""
     role = "PRIMARY" if topology.primary is not None and member.id == topology.primary.id else "SECONDARY"
@@ -186,12 +271,12 @@ def _read(
         return replace(base, note=f"it is {member.state}, not ONLINE"), None
     started = time.monotonic()
     try:
-        limit = CATCH_UP_SECONDS + 30
+        limit = catch_up_seconds + 30
         with session(member.address, SERVER_PORT, credentials, what=member.pod, read_timeout=limit) as connection:
-            waited = query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", (executed, CATCH_UP_SECONDS))
+            waited = query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", (executed, catch_up_seconds))
             seconds = round(time.monotonic() - started, 3)
             if int(waited[0][0]) != 0:
-                return replace(base, note=f"it did not catch up with the primary within {CATCH_UP_SECONDS} s"), None
+                return replace(base, note=f"it did not catch up with the primary within {catch_up_seconds} s"), None
             ids = rows.ids(connection, run)
             return LedgerCopy(base.pod, base.server, role, base.state, True, seconds, len(ids)), ids
     except (Temporary, mysql.connector.Error) as error:
@@ -213,6 +298,7 @@ def load(path: Path) -> Verification:
         values = json.loads(path.read_text())
         values["copies"] = [LedgerCopy(**copy) for copy in values["copies"]]
         values["lost"] = [LostWrite(**lost) for lost in values["lost"]]
+        values["diverged"] = [LostWrite(**write) for write in values.get("diverged", [])]
         return Verification(**values)
     except (ValueError, KeyError, TypeError) as error:
         raise BadParameters(f"{path} is no verification of drill-verify: {error}") from error

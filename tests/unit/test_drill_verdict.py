@@ -80,6 +80,23 @@ def test_a_write_that_one_secondary_lacks_is_lost() -> None:
     assert found.verdict.outcome == "FAIL"
 
 
+def test_members_that_disagree_fail_within_the_budget_and_the_fault_is_not_blamed(tmp_path: Path) -> None:
+    m = measurement(parameters=budget(30, lost=5))
+    save(verified(m, lose={(1, 7)}, on="demo-2"), tmp_path / "v.json")
+    found = evaluate(m, load(tmp_path / "v.json"))
+    assert found.verdict.outcome == "FAIL"
+    assert found.verdict.sentence.startswith("The members have diverged") and m.event not in found.verdict.sentence
+    assert to_json(found)["diverged"] == [{"client": 1, "sequence": 7, "missing_on": ["demo-2"]}]
+    assert "<b>Diverged:</b>" in render(found) and "<b>Lost:</b>" not in render(found)
+    failed = [case.get("name") for case in ElementTree.fromstring(to_xml(found)).iterfind(".//testcase[failure]")]
+    assert failed == ["the members agree"]
+
+
+def test_verification_of_an_earlier_release_loads(tmp_path: Path) -> None:
+    (tmp_path / "v.json").write_text('{"copies": [], "lost": []}')
+    assert load(tmp_path / "v.json") == Verification()
+
+
 def test_losses_within_the_budget_pass() -> None:
     m = measurement(parameters=budget(30, lost=1))
     assert evaluate(m, verified(m, lose={(0, 3)})).verdict.outcome == "PASS"
