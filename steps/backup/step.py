@@ -14,6 +14,7 @@ from steps.backup.dump import DumpOptions, write_backup
 from steps.backup.memory import plan_memory
 from steps.backup.rate_limit import RateLimiter
 from steps.backup.snapshot import LOCK_TIMEOUT_SECONDS, take_snapshot
+from steps.binlogs.divergence import compare_members
 from steps.declare import option, parameter, step, target_options
 from steps.dumps.encryption import Keyring
 from steps.dumps.histograms import read_histograms
@@ -21,7 +22,7 @@ from steps.dumps.manifest import Manifest
 from steps.dumps.name_pattern import split_patterns
 from steps.dumps.row_reader import SESSION_SQL
 from steps.dumps.server_schema import Selection, read_enabled_events
-from steps.errors import BadParameters, Temporary
+from steps.errors import BadParameters, Refused, Temporary
 from steps.kube import client
 from steps.log import log
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
@@ -89,6 +90,13 @@ class BackupOutputs:
     default=MEMORY_MIB,
     help="Memory for the step, in MiB. If that is little, it uses fewer connections and smaller uploads.",
 )
+@option(
+    "--allow-diverged",
+    type=click.BOOL,
+    default=False,
+    help="Back up even if the members hold different data. Needs server; the backup lacks whatever only the other "
+    "members have.",
+)
 def backup(
     namespace: str,
     cluster: str,
@@ -100,6 +108,7 @@ def backup(
     rate_limit: float,
     lock_timeout: int,
     memory: int,
+    allow_diverged: bool = False,
 ) -> BackupOutputs:
     """Copy a cluster's schemas, tables, views, stored programs and accounts to S3, as of one moment.
 
@@ -110,10 +119,22 @@ def backup(
         raise BadParameters(
             "method=operator takes no server and no rate-limit: the operator chooses. Leave them empty."
         )
+    if allow_diverged and server in (None, "", "secondary"):
+        raise BadParameters(
+            "allow-diverged=true needs to know which member to read. Set server to a pod's name or to primary, and "
+            "use method=tiphys."
+        )
     keyring = Keyring.read(os.environ)
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(cluster))
     topology = read_topology(kube, cluster, credentials=credentials)
+    comparison = compare_members(topology, credentials)
+    if comparison.differences and not allow_diverged:
+        raise Refused(
+            f"No backup of {cluster} was made, because {comparison.summary()}. To back up one member's data, set "
+            "allow-diverged=true and server=POD. That backup lacks whatever only the other members have, and "
+            "point-in-time recovery from it may be wrong. Run check-cluster for the steps to repair the cluster."
+        )
     bucket = Bucket.from_environment(connections=parallel + 4)
     try:
         if method == "operator":

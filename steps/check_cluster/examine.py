@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from steps.binlogs.divergence import compare_members
 from steps.health.backup_status import backup_status
 from steps.health.binlogs import read_archiving
 from steps.health.finding import Finding, health
@@ -69,6 +70,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         config_error=config_error,
         protection=backup_status(snapshot.cluster, backups),
         archiving=read_archiving(snapshot.cluster, backups),
+        comparison=compare_members(snapshot.topology, credentials),
     )
 
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from steps.binlogs.divergence import ADVICE, MemberComparison, compare_members
 from steps.errors import Refused
 from steps.faults.fault import Fault, FaultContext
 from steps.kube.client import Kube
@@ -33,6 +34,7 @@ class DrillFacts:
         lock: of another run on the cluster, or None.
         allow_outage: whether a person has allowed a fault that stops the cluster.
         pending: what the operator still has to do for the servers, in words.
+        comparison: of what the members hold.
     """
 
     cluster: str
@@ -45,6 +47,7 @@ class DrillFacts:
     lock: ClusterLock | None = None
     allow_outage: bool = False
     pending: Sequence[str] = ()
+    comparison: MemberComparison = field(default_factory=MemberComparison)
 
     @property
     def production(self) -> bool:
@@ -87,6 +90,8 @@ def refusals(facts: DrillFacts, fault: Fault) -> list[str]:
         )
     else:
         reasons += [*facts.pending, *fault.group_preconditions(topology)]
+    if facts.comparison.differences:
+        reasons.append(f"{facts.comparison.summary()}. A failover could lose writes. To repair the cluster, {ADVICE}")
     majority = topology.expected // 2 + 1
     if fault.outage:
         if not facts.allow_outage:
@@ -129,6 +134,8 @@ def describe_plan(facts: DrillFacts, fault: Fault, action: str, *, dry_run: bool
         f"{facts.routers_ready} of {facts.routers_wanted} routers are ready",
         "no other run holds the lock of the cluster",
     ]
+    if facts.comparison.compared or facts.comparison.skipped:
+        checks.append(facts.comparison.summary())
     approval = " It waits for an approval first, as this is a production cluster." if facts.production else ""
     opening = "Dry run, nothing was changed. This drill would do on" if dry_run else "This drill does on"
     return f"{opening} cluster {facts.cluster}: {action}.{approval} Checked: {'; '.join(checks)}."
@@ -169,6 +176,7 @@ def read_facts(
         lock=read(resource),
         allow_outage=allow_outage,
         pending=snapshot.pending.reasons(),
+        comparison=compare_members(snapshot.topology, credentials),
     )
     return facts, FaultContext(kube, cluster, credentials, workflow)
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from steps.binlogs.divergence import MemberComparison
 from steps.health import config_drift, data, members, placement, routers, servers, storage
 from steps.health.backup_status import BackupStatus, judge_backups
 from steps.health.binlogs import Archiving, judge_archiving, judge_recovery
+from steps.health.divergence import judge_divergence
 from steps.health.facts import Facts
 from steps.health.finding import Finding, unknown
 from steps.health.placement import Placement
@@ -29,6 +31,7 @@ class Inspection:
         config_error: why not.
         protection: its backups.
         archiving: its binlog archive.
+        comparison: of what its members hold.
     """
 
     facts: Facts
@@ -40,6 +43,7 @@ class Inspection:
     config_error: str
     protection: BackupStatus
     archiving: Archiving = field(default_factory=Archiving)
+    comparison: MemberComparison = field(default_factory=MemberComparison)
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -66,6 +70,7 @@ def _configuration(inspection: Inspection) -> list[Finding]:
 
 
 DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
+    "divergence": lambda inspection: judge_divergence(inspection.comparison),
     "mode": lambda inspection: members.judge_mode(inspection.servers, inspection.facts.topology),
     "servers": lambda inspection: servers.judge_silence(inspection.servers),
     "lag": lambda inspection: servers.judge_lag(inspection.servers),

@@ -264,6 +264,32 @@ def test_what_a_terminated_drill_leaves_behind_is_reaped(platform: Platform, who
 
 
 @pytest.mark.soak
+def test_row_missing_on_a_secondary_is_reported_as_divergence_and_kept(platform: Platform, whole: str) -> None:
+    name = platform.submit("failover-drill", cluster=whole, fault="switchover", steady_seconds=1, settle_seconds=20)
+    eventually("the drill has hit", lambda: " fault-took-effect " in platform.tiphys("logs", name).stdout)
+    secondary = topology(platform, whole).secondaries[0]
+    credentials = root_credentials(platform.kube, platform.kube.cluster(whole))
+    with session(secondary.address, SERVER_PORT, credentials) as connection:
+        query(connection, "SET GLOBAL super_read_only = OFF, SESSION sql_log_bin = 0")
+        query(connection, "DELETE FROM tiphys.ledger LIMIT 1")
+        query(connection, "SET GLOBAL super_read_only = ON")
+    try:
+        assert platform.ended(name).phase == "Failed"
+        report = json.loads(platform.tiphys("report", name, "--json").stdout)
+        assert report["verdict"] == "FAIL" and report["sentence"].startswith("The members have diverged")
+        assert [write["missing_on"] for write in report["diverged"]] == [[secondary.pod]]
+        platform.run_schedule("reap")
+        for template in ("check-cluster", "backup"):
+            done = platform.run(template, cluster=whole)
+            assert done.phase == "Failed" and f"different test rows of run {name}" in platform.logs(done)
+        platform.succeeds("backup", cluster=whole, allow_diverged="true", server=secondary.pod)
+        assert topology(platform, whole).is_whole
+    finally:
+        with session(topology(platform, whole).primary.address, SERVER_PORT, credentials) as connection:
+            query(connection, "DROP SCHEMA tiphys")
+
+
+@pytest.mark.soak
 def test_a_primary_that_hangs_is_given_up_and_comes_back(platform: Platform, whole: str) -> None:
     before = topology(platform, whole).primary
     assert before is not None

@@ -1,0 +1,60 @@
+"""What does it cost to read a member's latest commits from the end of a full binary log file?
+
+The comparison is the server's own time to search the file with SHOW BINLOG EVENTS.
+
+Usage: ``python bench/compare_members.py [--megabytes 1000] [--row-bytes 2000]``. Prints one JSON line. It starts its
+own server.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import click
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+
+from backup_server import lone_server, test_address
+from binlog_help import sql
+from mysql_group import ROOT
+from restore import used
+
+from steps.binlogs.recent_commits import read_recent_commits
+from steps.mysql.gtid import GtidSet
+
+WRITE = """CREATE PROCEDURE bench.fill(transactions INT, size INT) WHILE transactions > 0 DO
+    INSERT INTO bench.t VALUES (REPEAT('x', size)); SET transactions = transactions - 1; END WHILE"""
+
+
+@click.command()
+@click.option("--megabytes", default=1000, help="Size of the binary log file.")
+@click.option("--row-bytes", default=2000, help="Size of the one row of each transaction.")
+def main(megabytes: int, row_bytes: int) -> None:
+    """Fill one binary log file, then read its latest commits."""
+    with tempfile.TemporaryDirectory() as folder, lone_server(Path(folder), test_address(96, 82)) as server:
+        sql(server, "CREATE SCHEMA bench", "CREATE TABLE bench.t (note LONGBLOB) ENGINE=BLACKHOLE", WRITE)
+        while (log := sql(server, "SHOW BINARY LOGS")[-1])[1] < megabytes * 1e6:
+            sql(server, f"CALL bench.fill({1 + 20_000_000 // row_bytes}, {row_bytes})")
+        gtids = GtidSet.parse(sql(server, "SELECT @@global.gtid_executed")[0][0])
+        started, before = time.monotonic(), used([server])
+        commits = read_recent_commits(server.address, ROOT, gtids)
+        result = {
+            "file_bytes": log[1],
+            "transactions": len(gtids),
+            "read": len(commits),
+            "seconds": round(time.monotonic() - started, 2),
+            "server_cpu_seconds": round(used([server]) - before, 2),
+        }
+        started, before = time.monotonic(), used([server])
+        sql(server, f"SHOW BINLOG EVENTS IN '{log[0]}' LIMIT 1000000000, 1")
+        result["show_events_seconds"] = round(time.monotonic() - started, 2)
+        result["show_events_cpu_seconds"] = round(used([server]) - before, 2)
+    click.echo(json.dumps(result))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,157 @@
+"""Comparing what the ONLINE members of a group hold. Equal GTID sets do not prove equal transactions."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import reduce
+from typing import TypeVar
+
+from steps.binlogs.recent_commits import Commit, read_recent_commits
+from steps.errors import StepError
+from steps.log import log
+from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.gtid import Gtid, GtidSet
+from steps.mysql.topology import Member, Topology
+from steps.report.verdict import count
+from steps.workload import ledger_table
+
+T = TypeVar("T")
+Evidence = Mapping[tuple[str, str], tuple[int, int]]
+
+ADVICE = (
+    "first back up each member (backup with allow-diverged=true and server=POD), which loses nothing. Then compare "
+    "the data and decide which member is right. If that is not the primary, run switch-primary to it: clients then no "
+    "longer see rows that only the old primary has. If one member is wrong, delete its volume claim and its pod, "
+    "which permanently loses whatever only that member has. If several are wrong, a rebuilt member may copy a wrong "
+    "one, so stop the application and restore a new backup of the right member into a new cluster; that omits "
+    "whatever only the others have"
+)
+
+
+@dataclass(frozen=True)
+class MemberComparison:
+    """The result of comparing a group's members.
+
+    Attributes:
+        compared: pods whose transactions were compared with those of another member.
+        transactions: number of GTIDs that were compared.
+        differences: one clause for each difference.
+        skipped: one clause for each member that was not compared, with the reason.
+        evidence_tables: ledger tables that are kept because the members disagreed about a run's rows.
+    """
+
+    compared: Sequence[str] = ()
+    transactions: int = 0
+    differences: Sequence[str] = ()
+    skipped: Sequence[str] = ()
+    evidence_tables: Sequence[str] = ()
+
+    def summary(self) -> str:
+        """Return the result as a clause."""
+        if self.differences:
+            return f"the members have diverged: {'; '.join(self.differences)}"
+        agreed = f"{', '.join(self.compared)} agree on {count(self.transactions, 'recent transaction')}"
+        skipped = [f"not compared: {'; '.join(self.skipped)}"] if self.skipped else []
+        return "; ".join([agreed, *skipped] if self.compared else skipped) or "there are no members to compare"
+
+
+def compare_members(topology: Topology, credentials: Credentials) -> MemberComparison:
+    """Compare the members' latest common transactions and the test rows that were kept as evidence; only reads."""
+    if topology.expected == 1 and len(topology.members) <= 1:
+        return MemberComparison()
+    online = [member for member in topology.members if member.state == "ONLINE" and member.address]
+    skipped = {
+        pod: "it is not an ONLINE member"
+        for pod in {*topology.views, *topology.unreachable} - {member.pod for member in online}
+    }
+
+    def read_state(member: Member) -> tuple[GtidSet, Evidence]:
+        with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+            executed = GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
+            return executed, ledger_table.evidence(connection)
+
+    states = _on_each(online, read_state, skipped)
+    commits: dict[str, dict[Gtid, Commit]] = {pod: {} for pod in states}
+    if len(states) > 1:
+        common = reduce(GtidSet.__and__, (executed for executed, _ in states.values()))
+        readable = [member for member in online if member.pod in states]
+        commits = _on_each(readable, lambda member: read_recent_commits(member.address, credentials, common), skipped)
+    result = compare(commits, {pod: evidence for pod, (_, evidence) in states.items()}, skipped)
+    if result.differences:
+        log("members-diverged", cluster=topology.cluster, differences=result.differences)
+    elif result.skipped:
+        log("members-not-compared", cluster=topology.cluster, why=result.skipped)
+    return result
+
+
+def compare(
+    commits: Mapping[str, Mapping[Gtid, Commit]], evidence: Mapping[str, Evidence], skipped: Mapping[str, str]
+) -> MemberComparison:
+    """Compare what was read from each pod. `skipped` has the reason for each pod that could not be read."""
+    by_gtid: dict[Gtid, dict[str, Commit]] = defaultdict(dict)
+    for pod in sorted(commits):
+        for gtid, commit in commits[pod].items():
+            if commit.at is not None:
+                by_gtid[gtid][pod] = commit
+    shared = {gtid: held for gtid, held in by_gtid.items() if len(held) > 1}
+    compared = sorted({pod for held in shared.values() for pod in held})
+    unshared = dict.fromkeys(commits.keys() - compared, "no other member's binary log has its recent transactions")
+    return MemberComparison(
+        compared=compared,
+        transactions=len(shared),
+        differences=[*_transaction_differences(shared), *_row_differences(evidence)],
+        skipped=[f"{pod} ({why})" for pod, why in sorted({**unshared, **skipped}.items())],
+        evidence_tables=sorted({table for kept in evidence.values() for table, _ in kept}),
+    )
+
+
+def _transaction_differences(shared: Mapping[Gtid, Mapping[str, Commit]]) -> list[str]:
+    differing = sorted(
+        gtid
+        for gtid, held in shared.items()
+        if len({commit.at for commit in held.values()}) > 1 and any(commit.has_changes for commit in held.values())
+    )
+    if not differing:
+        return []
+    versions = {
+        pod: f"{'one' if commit.has_changes else 'an empty one'} from {commit.at:%Y-%m-%d %H:%M:%S.%f} UTC"
+        for pod, commit in shared[differing[0]].items()
+    }
+    return [
+        f"they hold different transactions under {len(differing)} of {len(shared)} recent GTIDs, first "
+        f"{differing[0]} ({_by_value(versions)})"
+    ]
+
+
+def _row_differences(evidence: Mapping[str, Evidence]) -> list[str]:
+    """Compare the members that have a run's marker. It was written last, so they have applied all of the run's rows."""
+    differences = []
+    for table, run in sorted({key for kept in evidence.values() for key in kept}):
+        held = {pod: kept[table, run] for pod, kept in sorted(evidence.items()) if (table, run) in kept}
+        if len(set(held.values())) > 1:
+            versions = {pod: f"{count(rows, 'row')} with checksum {checksum}" for pod, (rows, checksum) in held.items()}
+            differences.append(f"they hold different test rows of run {run} in {table} ({_by_value(versions)})")
+    return differences
+
+
+def _by_value(values: Mapping[str, str]) -> str:
+    pods = defaultdict(list)
+    for pod, value in values.items():
+        pods[value].append(pod)
+    return "; ".join(f"{' and '.join(names)}: {value}" for value, names in pods.items())
+
+
+def _on_each(members: Sequence[Member], read: Callable[[Member], T], errors: dict[str, str]) -> dict[str, T]:
+    """Read all members concurrently; return the results by pod, and add failures to `errors`."""
+    with ThreadPoolExecutor(max_workers=max(1, len(members))) as pool:
+        futures = {member.pod: pool.submit(read, member) for member in members}
+    results = {}
+    for pod, future in futures.items():
+        try:
+            results[pod] = future.result()
+        except StepError as error:
+            errors[pod] = str(error)
+    return results

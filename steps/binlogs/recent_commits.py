@@ -1,0 +1,131 @@
+"""Reading what a member logged under the latest GTIDs of a set.
+
+The server skips all other transactions, so only a few MB are transferred. It reads about one binary log file to find
+them, because a file has no index.
+"""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from steps.binlogs.events import GTID, HEADER, QUERY, TAGGED_GTID, BinlogReader, Event, Transaction
+from steps.binlogs.stream import follow
+from steps.errors import Temporary
+from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.gtid import Gtid, GtidSet
+
+WINDOWS = (5000, 50, 1)
+"""Numbers of latest transactions to read. The next one is tried if the transactions exceed `TRANSFER_BYTES`."""
+TRANSFER_BYTES = 16 << 20
+SEARCH_BYTES = 64 << 20
+"""No older file is searched once the newer ones have this size."""
+SEARCH_FILES = 100
+READ_SECONDS = 60.0
+
+_XID, _VIEW_CHANGE = 16, 37
+_INTERVALS = 20
+"""Intervals read per source. In multi-primary mode, each member appends to an interval of its own."""
+
+
+@dataclass(frozen=True)
+class Commit:
+    """What a member logged under one GTID.
+
+    Sizes are left out: each member writes its own events, whose size depends on its role, version and settings.
+
+    Attributes:
+        at: original commit time, which replication preserves; None if the original server did not record it.
+        has_changes: False for an empty transaction or a view change, which each member may log at its own time.
+    """
+
+    at: datetime | None
+    has_changes: bool
+
+
+def read_recent_commits(address: str, credentials: Credentials, gtids: GtidSet) -> dict[Gtid, Commit]:
+    """Return a member's commits under the latest of `gtids`, omitting those that its recent binary logs lack.
+
+    Raises:
+        StepError: the binary log cannot be read, or not within `READ_SECONDS`.
+    """
+    deadline = time.monotonic() + READ_SECONDS
+    with session(address, SERVER_PORT, credentials) as connection:
+        executed, purged = map(GtidSet.parse, query(connection, "SELECT @@global.gtid_executed, @@gtid_purged")[0])
+        logged = _in_recent_files(connection, (gtids & executed) - purged)
+    commits: dict[Gtid, Commit] = {}
+    for window in WINDOWS:
+        wanted = (latest(gtids, window) & logged) - GtidSet.of(commits)
+        if not wanted or _read(address, credentials, executed, wanted, commits, deadline):
+            break
+    return commits
+
+
+def latest(gtids: GtidSet, number: int) -> GtidSet:
+    """Return the last `number` transactions of each of the last intervals of each source."""
+    return GtidSet(
+        {
+            source: tuple((max(first, last - number + 1), last) for first, last in intervals[-_INTERVALS:])
+            for source, intervals in gtids.parts.items()
+        }
+    )
+
+
+def _in_recent_files(connection: Any, gtids: GtidSet) -> GtidSet:
+    """Return the part of `gtids` in the newest files that hold any of them."""
+    older, size = gtids, 0
+    for name, file_size, *_ in query(connection, "SHOW BINARY LOGS")[: -SEARCH_FILES - 1 : -1]:
+        if not older or size >= SEARCH_BYTES:
+            break
+        events = query(connection, "SHOW BINLOG EVENTS IN %s LIMIT 2", [name])
+        previous = GtidSet.parse("".join(str(event[5]) for event in events if event[2] == "Previous_gtids"))
+        if len(events) == 2:
+            older &= previous
+        if older != gtids:
+            size += int(file_size)
+    return gtids - older
+
+
+def _read(
+    address: str,
+    credentials: Credentials,
+    executed: GtidSet,
+    wanted: GtidSet,
+    commits: dict[Gtid, Commit],
+    deadline: float,
+) -> bool:
+    """Add the `wanted` transactions to `commits`; return False if `TRANSFER_BYTES` did not suffice for all."""
+    left, transferred = len(wanted), 0
+    with follow(address, credentials, executed - wanted) as stream, stream.long_timeout():
+        for item in stream.reader:
+            if time.monotonic() > deadline:
+                break
+            if not isinstance(item, Transaction):
+                continue
+            if item.gtid in wanted:
+                commits[item.gtid] = _commit(item, stream.reader)
+                left -= 1
+            transferred += item.size
+            if not left or transferred > TRANSFER_BYTES:
+                return not left
+    raise Temporary(f"its latest transactions were not found within {READ_SECONDS:.0f} s")
+
+
+def _commit(transaction: Transaction, reader: BinlogReader) -> Commit:
+    first = next(transaction.events)
+    has_changes = any(_is_change(event, reader) for event in transaction.events)
+    return Commit(None if _lacks_original_time(first) else transaction.committed, has_changes)
+
+
+def _is_change(event: Event, reader: BinlogReader) -> bool:
+    if event.type == QUERY:
+        return reader.statement(event)[1] not in ("BEGIN", "COMMIT")
+    return event.type not in (GTID, TAGGED_GTID, _XID, _VIEW_CHANGE)
+
+
+def _lacks_original_time(event: Event) -> bool:
+    """Tell whether the original commit time is 0, as from MySQL 5.7. `Transaction.committed` is then the local time."""
+    at = HEADER.size + 49  # behind the immediate commit time, whose highest bit announces the original one
+    return event.type == GTID and event.data[at - 1] >= 0x80 and not any(event.data[at : at + 7])

@@ -1,0 +1,115 @@
+"""A member's binary log as a replica gets it, from a GTID set on."""
+
+from __future__ import annotations
+
+import io
+import select
+import socket
+import time
+import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from steps.binlogs.events import CHUNK_BYTES, BinlogReader
+from steps.binlogs.protocol import COM_BINLOG_DUMP_GTID, MAX_PACKET, dump_request
+from steps.errors import Temporary
+from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.gtid import GtidSet
+
+HEARTBEAT_NANOSECONDS = 250_000_000
+SILENCE_SECONDS = 4.0
+"""A member that sends not even a heartbeat for so long is given up."""
+IN_TRANSACTION_SECONDS = 60.0
+"""The server reads an event whole before it sends it, and one may have 1 GB."""
+BATCH_SECONDS = 0.02
+"""Pause when nothing is there to read: to be woken for each commit costs more than the reading."""
+
+
+class SourceLost(Temporary):
+    """The followed member sends no more."""
+
+
+class SourceSilent(SourceLost):
+    """The followed member hangs, or is busy searching its files or reading a huge event."""
+
+
+class BinlogStream:
+    """The events in the packets of a binlog dump.
+
+    Attributes:
+        reader: gives them.
+    """
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._socket = sock
+        self.set_patience(0)
+        self._packets = io.BufferedReader(_Receiver(sock), CHUNK_BYTES)
+        self._left, self._continued = 0, False
+        self.reader = BinlogReader(self._read)
+
+    def set_patience(self, timeouts: int) -> None:
+        """Wait twice as long for each earlier timeout: a server sends no heartbeat while it reads an event."""
+        self._socket.settimeout(min(SILENCE_SECONDS * 2 ** min(timeouts, 16), IN_TRANSACTION_SECONDS))
+
+    @contextmanager
+    def long_timeout(self) -> Iterator[None]:
+        """Bear with long silences, for a large transaction."""
+        before = self._socket.gettimeout()
+        self._socket.settimeout(IN_TRANSACTION_SECONDS)
+        yield
+        self._socket.settimeout(before)
+
+    def _read(self, size: int) -> bytes:
+        data = b""
+        while size > self._left:
+            if self._left:
+                data, size = data + self._packets.read(self._left), size - self._left
+            self._begin_packet()
+        self._left -= size
+        return data + self._packets.read(size)
+
+    def _begin_packet(self) -> None:
+        length = self._left = int.from_bytes(self._packets.read(4)[:3], "little")
+        if not self._continued:
+            self._left -= 1
+            if self._packets.read(1) != b"\0":
+                message = self._packets.read(self._left)[8:]  # behind error number and SQL state
+                raise SourceLost(message.decode(errors="replace") or "the server ended the stream")
+        self._continued = length == MAX_PACKET
+
+
+class _Receiver(io.RawIOBase):
+    def __init__(self, sock: socket.socket) -> None:
+        self._socket = sock
+        self._poll = select.poll()
+        self._poll.register(sock, select.POLLIN)
+        self._in_bulk = False
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        if not self._in_bulk and not self._poll.poll(0):
+            time.sleep(BATCH_SECONDS)
+        try:
+            count = self._socket.recv_into(buffer)
+        except TimeoutError as error:
+            raise SourceSilent(f"the server sent nothing for {self._socket.gettimeout():g} s") from error
+        except OSError as error:
+            raise SourceLost(f"the connection broke: {error}") from error
+        if not count:
+            raise SourceLost("the server closed the connection")
+        self._in_bulk = count >= min(len(buffer), io.DEFAULT_BUFFER_SIZE)
+        return count
+
+
+@contextmanager
+def follow(address: str, credentials: Credentials, known: GtidSet) -> Iterator[BinlogStream]:
+    """Yield all transactions of a member but the `known` ones, without end."""
+    with session(address, SERVER_PORT, credentials, timeout=SILENCE_SECONDS) as connection:
+        # "master" and "slave" are what servers before 8.0.26 read. NONE is only about the very first event.
+        settings = {"binlog_checksum": "'NONE'", "heartbeat_period": HEARTBEAT_NANOSECONDS}
+        variables = [f"@{role}_{name}={value}" for name, value in settings.items() for role in ("source", "master")]
+        query(connection, f"SET {', '.join(variables)}, @replica_uuid='{uuid.uuid4()}', @slave_uuid=@replica_uuid")
+        yield BinlogStream(connection.send_command(COM_BINLOG_DUMP_GTID, dump_request(known)))

@@ -1,0 +1,301 @@
+"""Members of a real group that differ: detection, refusals, evidence, and cleanups that stop no applier."""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+from apiserver_help import ApiServer
+from backup_server import test_address, versity_bucket
+from binlog_help import sql
+from mysql_group import GROUP, ROOT
+from platform_help import eventually
+from test_mysql_switch_primary import make_cluster
+
+from steps.backup.step import backup
+from steps.binlogs import recent_commits
+from steps.binlogs.divergence import compare_members
+from steps.check_cluster.examine import examine
+from steps.drills.guards import read_facts, refusals
+from steps.errors import BadParameters, Refused
+from steps.faults.registry import FAULTS
+from steps.kube import client
+from steps.mysql.connection import query, session
+from steps.mysql.gtid import GtidSet
+from steps.mysql.topology import read_topology
+from steps.reap.step import reap
+from steps.s3.bucket import Bucket
+from steps.undo.step import drill_undo
+from steps.workload import ledger_table
+from steps.workload.attempts import Attempt, Outcome
+from steps.workload.verification import verify
+from steps.workload.write_clients import ClientHistory, ClientRecord
+
+pytestmark = pytest.mark.timeout(900)
+PODS = ["demo-0", "demo-1", "demo-2"]
+
+
+class ThreeWrites(ClientHistory):
+    run, cluster = "run-1", "demo"
+    clients = [ClientRecord(0, "write", [Attempt(n, 0.0, 0.1, Outcome.ACKNOWLEDGED, 0, "s") for n in range(3)])]
+
+
+@pytest.fixture(scope="module")
+def kube(group, tmp_path_factory):
+    api = ApiServer(tmp_path_factory.mktemp("api"))
+    api.start()
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("KUBECONFIG", str(api.settings.kubeconfig))
+            made = client.connect("tiphys")
+            make_cluster(made)
+            yield made
+            made.close()
+    finally:
+        api.stop()
+
+
+@pytest.fixture(scope="module")
+def bucket(versitygw, tmp_path_factory):
+    with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 81)) as made:
+        yield made
+
+
+@pytest.fixture(autouse=True)
+def shop(group):
+    sql(group[0], "CREATE SCHEMA shop", "CREATE TABLE shop.t (id INT AUTO_INCREMENT PRIMARY KEY, note LONGBLOB)")
+    yield
+    sql(group[0], "DROP SCHEMA shop", "DROP SCHEMA IF EXISTS tiphys")
+    catch_up(group)
+    for server in group:  # later tests must not find this one's differences
+        purge(server)
+
+
+def executed(server):
+    return GtidSet.parse(sql(server, "SELECT @@global.gtid_executed")[0][0])
+
+
+def catch_up(servers):
+    """Fail unless all servers apply what the first one has."""
+    wait = f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed(servers[0])}', 60)"
+    for server in servers:
+        assert sql(server, wait) == [(0,)], server.errors()
+
+
+def purge(server):
+    newest = sql(server, "FLUSH LOCAL BINARY LOGS", "SHOW BINARY LOGS")[-1][0]
+    eventually(lambda: len(sql(server, f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")) == 1)
+
+
+def insert(size=1):
+    return f"INSERT INTO shop.t (note) VALUES (REPEAT('x', {size}))"
+
+
+def on_secondary(server, *statements):
+    sql(server, "SET GLOBAL super_read_only = OFF", *statements, "SET GLOBAL super_read_only = ON")
+
+
+def commit_empty(gtid):
+    return f"SET gtid_next = '{gtid}'", "BEGIN", "COMMIT", "SET gtid_next = AUTOMATIC"
+
+
+def next_gtid(server):
+    return f"{GROUP}:{executed(server).parts[GROUP][0][1] + 1}"
+
+
+@contextmanager
+def stopped(group, number):
+    catch_up(group)
+    sql(group[number], "STOP GROUP_REPLICATION")
+    try:
+        yield
+    finally:
+        group[number].join()
+
+
+@contextmanager
+def primary(group):
+    with session(group[0].address, 3306, ROOT) as connection:
+        yield connection
+
+
+def write_ledger(group, run):
+    with primary(group) as connection:
+        ledger_table.prepare(connection, run)
+        query(connection, "INSERT INTO tiphys.ledger VALUES (%s, 0, 0), (%s, 0, 1), (%s, 0, 2)", [run] * 3)
+    catch_up(group)
+
+
+def lose_row(server, run):
+    on_secondary(server, "SET sql_log_bin = 0", f"DELETE FROM tiphys.ledger WHERE run = '{run}' AND attempt = 1")
+
+
+def rows(group, run, table="tiphys.ledger"):
+    catch_up(group)
+    return [sql(one, f"SELECT COUNT(*) FROM {table} WHERE run = '{run}' AND client = 0")[0][0] for one in group]
+
+
+def undo(run):
+    drill_undo.function(namespace="tiphys", cluster="demo", workflow=run, keep_ledger=False)
+
+
+def compared(kube):
+    return compare_members(read_topology(kube, "demo"), ROOT)
+
+
+def assert_agree(kube, group, transactions=1):
+    catch_up(group)
+    result = compared(kube)
+    assert (result.differences, result.skipped, result.compared) == ([], [], PODS)
+    assert result.transactions >= transactions
+
+
+def findings(kube):
+    return [one for one in examine(kube, "demo", "no bucket", timeout=20).findings if one.check == "divergence"]
+
+
+def back_up(**options):
+    defaults = {"include": "shop", "exclude": None, "parallel": 1, "method": "tiphys", "server": None}
+    limits = {"rate_limit": 0, "lock_timeout": 60, "memory": 256}
+    return backup.function(namespace="tiphys", cluster="demo", **defaults | limits | options)
+
+
+@pytest.mark.parametrize("verified", [True, False], ids=["after-the-report", "after-termination"])
+def test_differing_rows_survive_undo_reap_and_a_later_run(kube, group, verified):
+    write_ledger(group, "run-1")
+    lose_row(group[2], "run-1")
+    if verified:
+        for _ in range(2):
+            assert [vars(one) for one in verify(kube, ThreeWrites()).diverged] == [
+                {"client": 0, "sequence": 1, "missing_on": ["demo-2"]}
+            ]
+        undo("run-1")
+    assert reap.function(namespace="tiphys").reaped == 0
+    assert rows(group, "run-1") == [3, 3, 2]
+
+    write_ledger(group, "run-2")
+    undo("run-2")
+    ((table,),) = sql(group[0], "SHOW TABLES IN tiphys")
+    assert rows(group, "run-1", f"tiphys.{table}") == [3, 3, 2]
+    (finding,) = findings(kube)
+    assert finding.severity == "critical" and f"run-1 in tiphys.{table}" in finding.seen
+    assert "demo-2: 2 rows" in finding.seen
+
+    on_secondary(group[2], "SET sql_log_bin = 0", f"INSERT INTO tiphys.{table} VALUES ('run-1', 0, 1)")
+    repaired = findings(kube)
+    assert {one.severity for one in repaired} == {"ok"} and "you can drop" in repaired[-1].seen
+
+
+def test_member_that_lacks_rows_and_misses_the_cleanups_rejoins(kube, group):
+    for run in ("kept", "run-1", "run-2"):
+        write_ledger(group, run)
+        lose_row(group[2], run)
+    with stopped(group, 2), primary(group) as connection:
+        ledger_table.keep(connection, "kept")
+        ledger_table.prepare(connection, "run-1")  # as a second attempt does
+        undo("run-2")
+        assert query(connection, "SELECT DISTINCT run FROM tiphys.ledger") == [("kept",)]
+        assert len(ledger_table.ids(connection, "kept")) == 3
+        assert ledger_table.clear_all(connection, ["kept"]) == ["kept"]
+        assert compared(kube).skipped == ["demo-2 (it is not an ONLINE member)"]
+    assert_agree(kube, group)
+    assert sql(group[2], "SHOW SCHEMAS LIKE 'tiphys'") == []
+
+
+def test_reused_gtid_is_critical_and_refuses_drills_and_backups(kube, group, bucket, monkeypatch):
+    with stopped(group, 2):
+        gtid = next_gtid(group[0])
+        on_secondary(group[2], *commit_empty(gtid))
+        sql(group[0], insert(), insert())
+    sql(group[0], "FLUSH LOCAL BINARY LOGS", *[insert()] * 20)
+    catch_up(group)
+    assert executed(group[0]) == executed(group[2]) and read_topology(kube, "demo").is_whole
+
+    (finding,) = findings(kube)
+    assert finding.severity == "critical" and "permanently loses" in finding.run
+    assert f"first {gtid} (demo-0 and demo-1: one from " in finding.seen and "demo-2: an empty one" in finding.seen
+    assert any(gtid in reason for reason in refusals(read_facts(kube, "demo", "run-1")[0], FAULTS["crash"]))
+    for method in ("tiphys", "operator"):
+        with pytest.raises(Refused, match="diverged.*allow-diverged=true"):
+            back_up(method=method)
+    with pytest.raises(BadParameters, match="Set server"):
+        back_up(allow_diverged=True)
+    monkeypatch.setattr(Bucket, "from_environment", lambda connections: bucket)
+    assert back_up(allow_diverged=True, server="demo-2").rows == 21
+
+
+def test_unusual_transactions_and_a_switchover_are_no_difference(kube, group):
+    sql(group[1], "SET GLOBAL binlog_rows_query_log_events = ON")
+    try:
+        sql(
+            group[0],
+            *("XA START 'x'", insert(), "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'"),
+            *("CREATE TABLE IF NOT EXISTS shop.t (id INT)", "ANALYZE TABLE shop.t", "DROP TABLE IF EXISTS shop.none"),
+            *("SET original_commit_timestamp = 0", insert()),
+            *("SET original_commit_timestamp = 1500000000000000", insert()),
+            *("SET binlog_transaction_compression = ON", insert(5000), insert(2_000_000)),
+            *("SET gtid_next = 'AUTOMATIC:tagged'", insert()),
+        )
+        for number in (1, 0):
+            sql(group[number], "SELECT group_replication_set_as_primary(@@server_uuid)", insert())
+    finally:
+        sql(group[1], "SET GLOBAL binlog_rows_query_log_events = OFF")
+    assert_agree(kube, group, 12)
+
+
+def test_empty_transactions_with_different_times_are_no_difference(kube, group):
+    with stopped(group, 2):
+        empty = ("SET binlog_transaction_compression = ON", *commit_empty(next_gtid(group[0])))
+        on_secondary(group[2], *empty)
+        sql(group[0], *empty)
+    assert_agree(kube, group, 3)
+
+
+def test_lagging_member_is_compared_up_to_its_position(kube, group):
+    catch_up(group)
+    with session(group[2].address, 3306, ROOT) as blocker:
+        query(blocker, "LOCK TABLES shop.t READ")
+        sql(group[0], insert(), "FLUSH LOCAL BINARY LOGS", insert())
+        result = compared(kube)
+        assert executed(group[2]) != executed(group[0])
+    assert (result.differences, result.compared) == ([], PODS)
+
+
+def test_member_without_binary_logs_is_reported_as_not_compared(kube, group):
+    catch_up(group)
+    purge(group[0])
+    assert [(one.severity, "demo-0" in one.seen) for one in findings(kube)] == [("ok", False), ("unknown", True)]
+    sql(group[0], insert())
+    assert_agree(kube, group)
+
+
+def test_transfer_limit_skips_older_transactions_and_keeps_the_latest(group, monkeypatch):
+    monkeypatch.setattr(recent_commits, "TRANSFER_BYTES", 100_000)
+    sql(group[0], *[insert(60_000)] * 60)
+    gtids = executed(group[0])
+    commits = recent_commits.read_recent_commits(group[0].address, ROOT, gtids)
+    assert len(commits) < 15 and (GROUP, gtids.parts[GROUP][0][1]) in commits
+
+
+@pytest.mark.soak
+def test_no_difference_under_writes_or_after_a_crash(kube, group):
+    def write():
+        while not done:
+            sql(group[0], *[insert(100)] * 20)
+
+    done = False
+    with ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write)
+        try:
+            assert all(compared(kube).differences == [] for _ in range(10))
+        finally:
+            done = True
+        writer.result()
+
+    group[0].kill()
+    (survivor,) = eventually(lambda: [one for one in group[1:] if sql(one, "SELECT @@super_read_only") == [(0,)]], 180)
+    sql(survivor, insert(), insert())
+    group[0].start()
+    group[0].wait()
+    group[0].join()
+    sql(group[0], "SELECT group_replication_set_as_primary(@@server_uuid)", insert())
+    assert_agree(kube, group, 200)
