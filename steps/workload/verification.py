@@ -110,8 +110,8 @@ class Verification:
             return ""
         pods = ", ".join(sorted({pod for write in self.diverged for pod in write.missing_on}))
         number = len(self.diverged)
-        subject = "1 test row that another member has is" if number == 1 else f"{number} test rows that others have are"
-        return f"{subject} missing on {pods}"
+        subject = "1 test row is" if number == 1 else f"{number} test rows are"
+        return f"{subject} missing on {pods} but present on another member"
 
     @property
     def divergence_report(self) -> str:
