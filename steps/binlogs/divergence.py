@@ -58,6 +58,13 @@ class MemberComparison:
         return "; ".join([agreed, *skipped] if self.compared else skipped) or "there are no members to compare"
 
 
+@dataclass(frozen=True)
+class _State:
+    executed: GtidSet
+    group: str
+    evidence: Evidence
+
+
 def compare_members(topology: Topology, credentials: Credentials) -> MemberComparison:
     """Compare the members' latest common transactions and the test rows that were kept as evidence; only reads."""
     if topology.expected == 1 and len(topology.members) <= 1:
@@ -68,18 +75,19 @@ def compare_members(topology: Topology, credentials: Credentials) -> MemberCompa
         for pod in {*topology.views, *topology.unreachable} - {member.pod for member in online}
     }
 
-    def read_state(member: Member) -> tuple[GtidSet, Evidence]:
+    def read_state(member: Member) -> _State:
         with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
-            executed = GtidSet.parse(query(connection, "SELECT @@global.gtid_executed")[0][0])
-            return executed, ledger_table.evidence(connection)
+            executed, group = query(connection, "SELECT @@global.gtid_executed, @@group_replication_group_name")[0]
+            return _State(GtidSet.parse(executed), str(group).lower(), ledger_table.evidence(connection))
 
     states = _on_each(online, read_state, skipped)
     commits: dict[str, dict[Gtid, Commit]] = {pod: {} for pod in states}
     if len(states) > 1:
-        common = reduce(GtidSet.__and__, (executed for executed, _ in states.values()))
+        common = reduce(GtidSet.__and__, (state.executed for state in states.values()))
         readable = [member for member in online if member.pod in states]
         commits = _on_each(readable, lambda member: read_recent_commits(member.address, credentials, common), skipped)
-    result = compare(commits, {pod: evidence for pod, (_, evidence) in states.items()}, skipped)
+    group = next((state.group for state in states.values()), "")
+    result = compare(commits, {pod: state.evidence for pod, state in states.items()}, skipped, group)
     if result.differences:
         log("members-diverged", cluster=topology.cluster, differences=result.differences)
     elif result.skipped:
@@ -88,13 +96,17 @@ def compare_members(topology: Topology, credentials: Credentials) -> MemberCompa
 
 
 def compare(
-    commits: Mapping[str, Mapping[Gtid, Commit]], evidence: Mapping[str, Evidence], skipped: Mapping[str, str]
+    commits: Mapping[str, Mapping[Gtid, Commit]],
+    evidence: Mapping[str, Evidence],
+    skipped: Mapping[str, str],
+    group: str,
 ) -> MemberComparison:
-    """Compare what was read from each pod. `skipped` has the reason for each pod that could not be read."""
+    """Compare what was read from each pod. `skipped` says why pods were not read, and `group` is the group's UUID."""
     by_gtid: dict[Gtid, dict[str, Commit]] = defaultdict(dict)
     for pod in sorted(commits):
         for gtid, commit in commits[pod].items():
-            if commit.at is not None:
+            # An empty transaction under another server's GTID is how a DBA accepts an errant transaction.
+            if commit.at is not None and (commit.has_changes or gtid.source.partition(":")[0] == group):
                 by_gtid[gtid][pod] = commit
     shared = {gtid: held for gtid, held in by_gtid.items() if len(held) > 1}
     compared = sorted({pod for held in shared.values() for pod in held})

@@ -32,7 +32,7 @@ _INTERVALS = 20
 
 @dataclass(frozen=True)
 class Commit:
-    """What a member logged under one GTID.
+    """A transaction as one member logged it.
 
     Sizes are left out: each member writes its own events, whose size depends on its role, version and settings.
 
@@ -126,6 +126,6 @@ def _is_change(event: Event, reader: BinlogReader) -> bool:
 
 
 def _lacks_original_time(event: Event) -> bool:
-    """Tell whether the original commit time is 0, as from MySQL 5.7. `Transaction.committed` is then the local time."""
+    """Return whether the original commit time is 0, as from MySQL 5.7. `Transaction.committed` is then local."""
     at = HEADER.size + 49  # behind the immediate commit time, whose highest bit announces the original one
     return event.type == GTID and event.data[at - 1] >= 0x80 and not any(event.data[at : at + 7])

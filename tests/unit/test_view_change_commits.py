@@ -19,4 +19,4 @@ def test_different_commit_times_are_a_difference_except_for_view_changes(event_t
         events = (Event(HEADER.pack(0, kind, 1, 0, 0, 0) + bytes(60)) for kind in (GTID, event_type))
         transaction = Transaction(gtid, datetime(2026, 1, 1, microsecond=microsecond, tzinfo=UTC), 0, events)
         commits[pod] = {gtid: _commit(transaction, BinlogReader(bytes))}
-    assert len(compare(commits, {}, {}).differences) == differences
+    assert len(compare(commits, {}, {}, "group").differences) == differences
