@@ -37,7 +37,8 @@ LOSSES = frozenset({"delete-emptydir-data", "force", "empty-dir", "unmanaged"})
 
 WITHHELD: dict[str, frozenset[str]] = {
     # A backup of one empty schema is the newest one, too: it would be what `latest` restores and what prune keeps.
-    "backup": frozenset({"include", "exclude"}),
+    # The same holds for the backup of a member that has diverged.
+    "backup": frozenset({"include", "exclude", "allow-diverged"}),
     # Any server option at all: files that mysqld writes anywhere, logins without a password. And who may break a
     # cluster without being asked is not for those to say who may ask for it to be broken; nor whether it has backups.
     "deploy-cluster": frozenset({"mycnf", "environment", "drills", "backups", "binlogs"}),

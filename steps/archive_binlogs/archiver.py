@@ -15,11 +15,11 @@ from datetime import UTC, datetime, timedelta
 
 from steps.archive_binlogs.members import MemberLog, choose_member
 from steps.archive_binlogs.monitor import Monitor
-from steps.archive_binlogs.stream import BinlogStream, SourceLost, SourceSilent, follow
 from steps.binlogs.archive import Archive, piece_number
 from steps.binlogs.documents import DamagedArchive, Gap, Piece, Status
 from steps.binlogs.events import CHUNK_BYTES, HEADER, ROTATE, CorruptBinlog, Event, Transaction
 from steps.binlogs.piece_file import PIECE_BYTES, PieceWriter
+from steps.binlogs.stream import BinlogStream, SourceLost, SourceSilent, follow
 from steps.dumps.encryption import SECRET, Keyring
 from steps.errors import StepError, Temporary
 from steps.log import log

@@ -47,13 +47,14 @@ def write_through(
     deadline, writers = time.monotonic() + seconds, {}
     first = primaries[0]
     with session(first.address, SERVER_PORT, credentials, what=first.pod) as connection:
+        # An earlier attempt may have left rows. DELETE would stop the applier of a member that lacks one.
+        query(connection, f"DROP TABLE IF EXISTS {TABLE}")
         for statement in CREATE:
             query(connection, statement)
         try:
             pods = {member.id: member.pod for member in primaries}
             for pod in routers:
                 row = f"{workflow}/{name_of(pod)}"
-                query(connection, f"DELETE FROM {TABLE} WHERE id = %s", (row,))
                 server = _write(pod["status"]["podIP"], credentials, row, pods, name_of(pod), deadline)
                 writers[name_of(pod)] = pods[server]
                 log("write-verified", router=name_of(pod), server=pods[server])

@@ -12,12 +12,12 @@ from functools import partial
 from pathlib import Path
 
 from steps.archive_binlogs.members import read_logs
-from steps.archive_binlogs.stream import follow
 from steps.binlogs.archive import Extent, archives_of
 from steps.binlogs.documents import iso
 from steps.binlogs.plan import RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.binlogs.replay import replay
 from steps.binlogs.spans import belongs_to, gtids_of, span_of
+from steps.binlogs.stream import follow
 from steps.declare import artifact, input_file, option, outputs_folder, step
 from steps.dumps.catalog import Backup, finished_backups
 from steps.dumps.encryption import Keyring

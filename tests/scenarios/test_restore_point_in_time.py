@@ -15,6 +15,7 @@ from platform_help import eventually
 from platform_run import kill_server
 from whole_cluster import topology, until_whole
 
+from steps.binlogs.divergence import compare_members
 from steps.binlogs.replay import executed, has_channel
 from steps.errors import StepError
 from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, root_credentials, session
@@ -124,6 +125,8 @@ class Shop:
                         assert query(connection, "SELECT state FROM performance_schema.clone_status") == [
                             ("Completed",)
                         ]
+            credentials = root_credentials(self.platform.kube, self.platform.kube.cluster(name))
+            assert not compare_members(topology(self.platform, name), credentials).differences
             print(f"{target}: {len(required)} rows required, {len(rows)} found; {done.outputs}")
             return done.outputs
         finally:
@@ -226,5 +229,8 @@ def test_a_replay_goes_on_when_its_primary_is_killed_and_that_member_comes_back(
         for member in until_whole(platform, name).members:
             with connect(platform, name, member.address) as connection:
                 assert query(connection, f"TABLE {table}") == [(2000,)] and not has_channel(connection)
+        credentials = root_credentials(platform.kube, platform.kube.cluster(name))
+        comparison = compare_members(topology(platform, name), credentials)
+        assert not comparison.differences and len(comparison.compared) == 3 and comparison.transactions > 2000
     finally:
         platform.kube.delete("innodbclusters", name)

@@ -12,9 +12,9 @@ from binlog_help import Archived, assert_holds_once, purge, sql
 from platform_help import eventually
 from s3_faults import ALWAYS, Fault, bucket_of, faulty_s3
 
-from steps.archive_binlogs import stream
 from steps.archive_binlogs.history import open_history
 from steps.archive_binlogs.members import read_logs
+from steps.binlogs import stream
 from steps.s3 import retry
 
 

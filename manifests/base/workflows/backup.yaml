@@ -46,6 +46,12 @@ spec:
       - name: memory
         description: Memory for the step, in MiB. If that is little, it uses fewer connections and smaller uploads.
         value: "256"
+      - name: allow-diverged
+        description: Back up even if the members hold different data. Needs server; the backup lacks whatever only the other members have.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
   entrypoint: backup
   metrics:
     prometheus:
@@ -123,6 +129,7 @@ spec:
           - "--rate-limit={{inputs.parameters.rate-limit}}"
           - "--lock-timeout={{inputs.parameters.lock-timeout}}"
           - "--memory={{inputs.parameters.memory}}"
+          - "--allow-diverged={{inputs.parameters.allow-diverged}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -259,6 +266,7 @@ spec:
           - name: rate-limit
           - name: lock-timeout
           - name: memory
+          - name: allow-diverged
       outputs:
         parameters:
           - name: backup

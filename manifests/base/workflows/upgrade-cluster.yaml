@@ -326,6 +326,7 @@ spec:
           - "--rate-limit={{inputs.parameters.rate-limit}}"
           - "--lock-timeout={{inputs.parameters.lock-timeout}}"
           - "--memory={{inputs.parameters.memory}}"
+          - "--allow-diverged={{inputs.parameters.allow-diverged}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -463,6 +464,7 @@ spec:
           - name: rate-limit
           - name: lock-timeout
           - name: memory
+          - name: allow-diverged
       outputs:
         parameters:
           - name: backup
@@ -785,6 +787,8 @@ spec:
                   value: "30"
                 - name: memory
                   value: "256"
+                - name: allow-diverged
+                  value: "false"
             template: backup
             when: '{{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true'
         - - name: upgrade-cluster
