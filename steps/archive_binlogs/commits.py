@@ -11,8 +11,8 @@ from datetime import datetime
 from itertools import islice
 
 from steps.archive_binlogs.members import MemberLog
-from steps.archive_binlogs.stream import follow
 from steps.binlogs.events import GTID, HEADER, CorruptBinlog, Transaction
+from steps.binlogs.stream import follow
 from steps.mysql.connection import Credentials
 from steps.mysql.gtid import Gtid, GtidSet
 

@@ -15,8 +15,8 @@ from itertools import chain
 
 from steps.archive_binlogs.commits import comparable_time
 from steps.archive_binlogs.members import MemberLog, read_logs
-from steps.archive_binlogs.stream import follow
 from steps.binlogs.events import HEADER, Event, Transaction
+from steps.binlogs.stream import follow
 from steps.errors import StepError, Temporary
 from steps.log import log
 from steps.mysql.connection import Credentials
