@@ -38,6 +38,14 @@ step's node is lost, definitions, and a secondary's applier with them, would wai
 Longer than an object takes that S3 fails to take."""
 
 
+class ServerBusy(Temporary):
+    """DDL or commits prevented a snapshot. `reason` is the cause alone, for callers that are not a backup."""
+
+    def __init__(self, reason: str, advice: str = "") -> None:
+        super().__init__(reason + advice)
+        self.reason = reason
+
+
 @dataclass(frozen=True)
 class Snapshot:
     """A moment of a server.
@@ -54,6 +62,7 @@ class Snapshot:
         binlog_position: in that file.
         begin: the moment.
         partial_revokes: whether the server restricts grants by schema.
+        locked_at: `time.monotonic()` when the instance lock was granted.
     """
 
     control: Any
@@ -67,6 +76,7 @@ class Snapshot:
     binlog_position: int
     begin: datetime
     partial_revokes: bool
+    locked_at: float = 0.0
 
     def check(self) -> None:
         """Make sure that the instance lock was held until now.
@@ -76,6 +86,15 @@ class Snapshot:
         """
         if not self.control.is_connected():
             raise Temporary("The connection that held the instance lock was lost: tables may have changed meanwhile.")
+
+    def unlock(self) -> None:
+        """Release the instance lock early. The readers keep their snapshot, but DDL can then change their tables.
+
+        Raises:
+            Temporary: the lock was lost before.
+        """
+        self.check()
+        query(self.control, "UNLOCK INSTANCE")
 
 
 class LogStatus(NamedTuple):
@@ -120,11 +139,15 @@ def take_snapshot(
 
         control = opened()
         workers = [opened() for _ in range(readers)]
+        for worker in workers:
+            # At any other level, the server ignores WITH CONSISTENT SNAPSHOT and only gives a warning.
+            query(worker, "SET SESSION transaction_isolation = 'REPEATABLE-READ'")
         query(control, f"SET SESSION wait_timeout = {IDLE_TIMEOUT_SECONDS}, information_schema_stats_expiry = 0")
         uuid, version, hostname, user, partial_revokes = query(
             control, "SELECT @@server_uuid, @@version, @@hostname, SUBSTRING_INDEX(USER(), '@', 1), @@partial_revokes"
         )[0]
         _lock_instance(control, lock_timeout, what)
+        locked_at = time.monotonic()
         status = _begin_between_commits(control, workers, what, exact=has_exact_log_status(str(version)))
         yield Snapshot(
             control=control,
@@ -138,6 +161,7 @@ def take_snapshot(
             binlog_position=status.position,
             begin=datetime.now(UTC),
             partial_revokes=bool(partial_revokes),
+            locked_at=locked_at,
         )
 
 
@@ -179,9 +203,9 @@ def _begin_between_commits(control: Any, workers: list[Any], what: str, *, exact
                     return before
             now = time.monotonic()
             if now - started > GAP_SECONDS:
-                raise Temporary(
-                    f"{what} commits without a pause: in {GAP_SECONDS:.0f} s no two connections saw the same moment. "
-                    "Back up from a secondary (server=secondary), or when less is written."
+                raise ServerBusy(
+                    f"{what} commits without a pause: in {GAP_SECONDS:.0f} s no two connections saw the same moment",
+                    ". Back up from a secondary (server=secondary), or when less is written.",
                 )
             if now > halve_at and len(workers) > 1:
                 halve_at = now + gap_timeout
@@ -211,8 +235,9 @@ def _lock_instance(control: Any, timeout: float, what: str) -> None:
             if error.errno != mysql.connector.errorcode.ER_LOCK_WAIT_TIMEOUT:
                 raise
             if time.monotonic() > deadline:
-                raise Temporary(
-                    f"A statement on {what} has been changing tables or accounts for {timeout:.0f} s: no backup was "
-                    "made, and nothing was stopped. Wait for it to end, or give lock-timeout more seconds."
+                raise ServerBusy(
+                    f"A statement on {what} has been changing tables or accounts for {timeout:.0f} s",
+                    ": no backup was made, and nothing was stopped. Wait for it to end, or give lock-timeout more "
+                    "seconds.",
                 ) from error
         time.sleep(BLOCKING_SECONDS)
