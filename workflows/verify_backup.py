@@ -21,7 +21,8 @@ Proves that a backup can be restored. It reads every file and compares checksums
 cluster, and compares every table, view, routine, trigger, event and account with the backup. It can also run your own
 queries, from the ConfigMap `CLUSTER-verify-queries`. The report shows how long the restore took until the data was
 usable (RTO), and how old the data is (RPO). If the cluster has a binlog archive, that is replayed too, and the RPO is
-what the archive lacks of the live cluster.
+what the archive lacks of the live cluster. With `compare=source`, the recovered copy is also compared with a snapshot
+of the live cluster: every table, definition and account.
 
 The cluster itself is not changed. The scratch cluster has the same settings and is always deleted at the end. The
 verdict is PASS, FAIL, INVALID or ABORTED; the report is HTML, JSON and JUnit XML.

@@ -14,7 +14,7 @@ from steps.mysql.connection import query
 from steps.restore.grants import object_of_grant, split_grant
 from steps.verify_backup.definitions import describe_difference, objects_of
 
-_HASH = re.compile(r" AS (0x[0-9A-F]+|'(?:[^'\\]|''|\\.)*')", re.IGNORECASE)
+PASSWORD_HASH = re.compile(r" AS (0x[0-9A-F]+|'(?:[^'\\]|''|\\.)*')", re.IGNORECASE)
 
 
 def compare_accounts(connection: Any, plan: RestorePlan, known: Iterable[str] = ()) -> list[str]:
@@ -28,15 +28,18 @@ def compare_accounts(connection: Any, plan: RestorePlan, known: Iterable[str] = 
     query(connection, SESSION_SQL)
     rows = query(connection, "SELECT CAST(user AS CHAR), CAST(host AS CHAR) FROM mysql.user ORDER BY 1, 2")
     accounts = [(str(user), str(host)) for user, host in rows if user not in set(known)]
-    expected, there = _parts(plan.users), _parts(ddl_writer.users(connection, ddl_writer.Header("", ""), accounts))
+    expected, there = (
+        parse_accounts(plan.users),
+        parse_accounts(ddl_writer.users(connection, ddl_writer.Header("", ""), accounts)),
+    )
     objects = {(schema.lower(), name.lower()) for schema, kind, name, _ in objects_of(plan) if kind != "schema"}
     tables = {(table.meta.schema.lower(), table.meta.table.lower()): table.ddl for table in plan.tables}
     found = []
     for name in sorted(expected.keys() & there.keys()):
         (old, old_grants), (new, new_grants) = expected[name], there[name]
-        if (before := _HASH.sub("", old)) != (after := _HASH.sub("", new)):
+        if (before := PASSWORD_HASH.sub("", old)) != (after := PASSWORD_HASH.sub("", new)):
             found.append(f"account {name} {describe_difference(before, after)}")
-        elif len({each for each in _HASH.findall(old + new) if each.startswith("0x")}) > 1:
+        elif len({each for each in PASSWORD_HASH.findall(old + new) if each.startswith("0x")}) > 1:
             found.append(f"account {name} has another password than in the backup")
         for grant in sorted(old_grants.keys() - new_grants.keys()):
             # The server keeps grants on what was dropped, and takes none on it.
@@ -50,7 +53,7 @@ def compare_accounts(connection: Any, plan: RestorePlan, known: Iterable[str] = 
     return found
 
 
-def _parts(text: str) -> dict[str, tuple[str, dict[str, str]]]:
+def parse_accounts(text: str) -> dict[str, tuple[str, dict[str, str]]]:
     """Return how each account of a file of accounts is created, and its grants as `split_grant` returns them."""
     found: dict[str, tuple[str, dict[str, str]]] = {}
     for statement in statements(text):

@@ -28,6 +28,8 @@ _COUNTER = re.compile(r"^(\).*?) AUTO_INCREMENT=\d+", re.MULTILINE)
 _CHARACTERS = re.compile(r" CHARACTER SET (\w+)(?: COLLATE (\w+))?")
 _TABLE_CHARACTERS = re.compile(r"^\).* DEFAULT CHARSET=(\w+)(?: COLLATE=(\w+))?", re.MULTILINE)
 _COLLATIONS = "SELECT character_set_name, default_collate_name FROM information_schema.character_sets"
+_SPACE = re.compile(r"(`[^`\n]*`|'(?:[^'\\\r\n]|\\.)*')|\s+")
+"""White space, or as its group a quoted text, in which white space counts."""
 _FOREIGN = re.compile(r"  CONSTRAINT `(?:[^`]|``)*` FOREIGN KEY ")
 
 
@@ -42,15 +44,15 @@ def compare_definitions(connection: Any, plan: RestorePlan) -> dict[str, list[st
     """
     query(connection, SESSION_SQL)
     found: dict[str, list[str]] = {}
-    collations = {str(name): str(usual) for name, usual in query(connection, _COLLATIONS)}
+    collations = read_collations(connection)
     keyless = {table.name for table in plan.tables if not table.shape.has_key}
     for schema, kind, name, made in objects_of(plan):
         title = quoted(schema) + (f".{quoted(name)}" if kind != "schema" else "")
-        shown = _shown(connection, schema, kind, name, invisible_key=f"{schema}.{name}" not in keyless)
-        expected, there = _plain(kind, made, collations), _plain(kind, shown, collations)
+        shown = show_definition(connection, schema, kind, name, invisible_key=f"{schema}.{name}" not in keyless)
+        expected, there = normalize(kind, made, collations), normalize(kind, shown, collations)
         if kind == "function" and expected != there:
             redeclared = [Statement(with_reads_sql_data(each.sql)) for each in made]
-            if _plain(kind, redeclared, collations) == there:
+            if normalize(kind, redeclared, collations) == there:
                 continue
         if there and expected != there:
             plural = {"function": "routines", "procedure": "routines", "library": "libraries"}.get(kind, f"{kind}s")
@@ -77,8 +79,8 @@ def _objects(schema: SchemaPlan) -> Iterator[tuple[str, str, list[Statement]]]:
         yield "view", view.name.removeprefix(f"{schema.name}."), list(statements(view.ddl))
 
 
-def _shown(connection: Any, schema: str, kind: str, name: str, *, invisible_key: bool) -> list[Statement]:
-    """Return the same as the server shows it, nothing where it has no such object."""
+def show_definition(connection: Any, schema: str, kind: str, name: str, *, invisible_key: bool) -> list[Statement]:
+    """Return an object's SQL as the server shows it; empty if the server has no such object."""
     import mysql.connector
 
     try:
@@ -110,7 +112,12 @@ def _shown(connection: Any, schema: str, kind: str, name: str, *, invisible_key:
         raise
 
 
-def _plain(kind: str, made: Iterable[Statement], collations: Mapping[str, str]) -> str:
+def read_collations(connection: Any) -> dict[str, str]:
+    """Return the default collation of each character set."""
+    return {str(name): str(usual) for name, usual in query(connection, _COLLATIONS)}
+
+
+def normalize(kind: str, made: Iterable[Statement], collations: Mapping[str, str]) -> str:
     """Return what counts of an object's SQL: how it is created, and under which settings."""
     texts = []
     for statement in made:
@@ -121,7 +128,7 @@ def _plain(kind: str, made: Iterable[Statement], collations: Mapping[str, str]) 
             lines = [line.rstrip(",") for line in sql.split("\n")]
             sql = "\n".join(sorted(lines, key=lambda line: line if _FOREIGN.match(line) else ""))
         if _CREATE.match(sql) or _KEPT_SETTING.match(sql):
-            texts.append(" ".join(sql.split()))
+            texts.append(_SPACE.sub(lambda found: found[1] or " ", sql))
     text = "; ".join(texts)
     # The server may put more parentheses into a view each time that it is created.
     return re.sub(r"[()]", "", text) if kind == "view" else text
@@ -141,12 +148,12 @@ def _with_collations(sql: str, collations: Mapping[str, str]) -> str:
     return re.sub(rf"{re.escape(collation(usual))}\b", "", sql) if usual else sql
 
 
-def describe_difference(expected: str, there: str) -> str:
-    """Return two texts from where they begin to differ."""
+def describe_difference(expected: str, there: str, origin: str = "in the backup") -> str:
+    """Return two texts from where they begin to differ; `origin` says where the expected one is."""
     same = next((at for at, (one, other) in enumerate(zip(expected, there, strict=False)) if one != other), None)
     start = max(0, (min(len(expected), len(there)) if same is None else same) - SHOWN // 3)
 
     def part(text: str) -> str:
         return ("…" if start else "") + text[start : start + SHOWN] + ("…" if len(text) > start + SHOWN else "")
 
-    return f"is “{part(there)}”, in the backup “{part(expected)}”"
+    return f"is “{part(there)}”, {origin} “{part(expected)}”"

@@ -12,6 +12,7 @@ from steps.report import page
 from steps.report.junit import Suite
 from steps.report.page import Tile
 from steps.report.verdict import MARKS, Outcome
+from steps.verify_backup.comparison_report import NOT_COMPARED, add_comparison_cases, comparison_tiles, replay_problems
 from steps.verify_backup.expectations import format_expectation
 from steps.verify_backup.record import ReplayResult, TableResult
 from steps.verify_backup.verdict import Result, format_bytes, format_count, format_duration
@@ -67,13 +68,15 @@ def context(result: Result) -> dict[str, Any]:
         "parameters": parameters(result),
         "limits": limits(result),
         "length": format_duration,
+        "size": format_bytes,
+        "comparison": result.comparison,
     }
 
 
 def tiles(result: Result) -> list[Tile]:
     """Return the numbers at the top."""
     order, objects, checks = result.order, result.objects, result.checks
-    made = []
+    made = comparison_tiles(result.comparison)
     if order.mode == "full":
         budget = f"budget {format_duration(order.max_rto)}" if order.max_rto is not None else "no budget is set"
         if result.rto_seconds is None:
@@ -86,6 +89,9 @@ def tiles(result: Result) -> list[Tile]:
     age_title = "Age of the data (RPO)"
     if (replay := result.replay) and replay.problem:
         made.append(Tile("Binlog archive", "fails", "it does not lead to the present", "bad"))
+    elif replay and replay.incomplete:
+        age_title = "Age of the backup"
+        made.append(Tile("Binlog archive", "incomplete", "the recovery lacks some objects", "bad"))
     elif replay and replay.rpo_seconds is not None:
         age_title = "Age of the backup"
         value = format_duration(replay.rpo_seconds) if replay.rpo_seconds else "0 s"
@@ -187,31 +193,34 @@ def parameters(result: Result) -> dict[str, str]:
         "queries": order.queries_from or "none",
         "query-seconds": f"{order.query_seconds:g}",
         "timeout-seconds": f"{order.timeout_seconds:g}",
+        "compare": order.compare,
+        "compare-server": order.compare_server or "default",
+        "rate-limit": f"{order.rate_limit:g} MB/s" if order.rate_limit else "none",
     }
 
 
 def limits(result: Result) -> list[str]:
     """Return what a verification cannot tell."""
     order = result.order
-    found = [
-        "It compares with what the backup wrote. Whether that was what the source held at that moment, only the user's "
-        "queries can tell.",
-    ]
+    compared = result.comparison
+    if compared.ran:
+        found = [f"Only {compared.found.server} was read, so a change on another member alone is not found."]
+        found.append(NOT_COMPARED)
+    else:
+        found = [compared.detail]
     if order.mode == "full":
         found += [
             f"The time to restore is that of a scratch cluster of {order.servers} server"
             f"{'s' * (order.servers > 1)} on this day's load, from the API call to the end of the step restore, pods "
             "included; a cluster with more servers takes longer, since each gets a copy.",
             "Times of different steps come from the clocks of the nodes that they ran on.",
-            "Grants are restored and an error in them fails the restore; they are not compared one by one.",
             "The event scheduler is switched off on the scratch cluster, so that the backup's events do not change "
             "rows while they are compared.",
         ]
     if result.replay and result.replay.transactions is not None:
-        found.append(
-            "The RPO is one sample. Replayed transactions are compared with the live cluster by GTID, not row by row, "
-            "and their replay is not part of the time to restore."
-        )
+        found.append("The RPO is one sample, and the replay is not part of the time to restore.")
+        if not compared.ran:
+            found.append("Replayed transactions are compared with the live cluster by GTID, not row by row.")
     return found
 
 
@@ -221,9 +230,11 @@ def to_json(result: Result) -> dict[str, Any]:
     Keys: ``schema``, ``verdict``, ``sentence``, ``problems``, ``notes``, ``sound``; ``run``, ``namespace``,
     ``cluster``, ``backup``, ``started_at``, ``ended_at``; ``rto_seconds`` (null where not reached), ``rpo_seconds``;
     ``phases`` (key, title, seconds, in_rto); ``objects``, ``scratch``, ``restoration``, ``checks``, ``replay`` (null
-    where not reached); ``order`` (parameters and what the manifest says).
+    where not reached); ``comparison`` (status, ran, detail and the fields of `Comparison`); ``order`` (parameters and
+    what the manifest says).
     """
     order = dataclasses.asdict(result.order)
+    compared, replay = result.comparison, result.replay and dataclasses.asdict(result.replay)
 
     def part(record: Any) -> dict[str, Any] | None:
         return None if record is None else dataclasses.asdict(record)
@@ -248,7 +259,13 @@ def to_json(result: Result) -> dict[str, Any]:
         "scratch": part(result.scratch),
         "restoration": part(result.restoration),
         "checks": part(result.checks),
-        "replay": part(result.replay),
+        "replay": {key: value for key, value in replay.items() if key != "comparison"} if replay else None,
+        "comparison": {
+            "status": compared.status,
+            "ran": compared.ran,
+            "detail": compared.detail,
+            **dataclasses.asdict(compared.found),
+        },
         "order": order,
     }
 
@@ -284,7 +301,9 @@ def to_xml(result: Result) -> bytes:
             replay = result.replay or ReplayResult()
             tried = replay.problem or replay.transactions is not None
             skipped = "" if tried else " ".join(replay.notes) or unreached
-            suite.case("the binlog archive replays", replay.seconds, replay.problem, type="FAIL", skipped=skipped)
+            problem = " ".join(replay_problems(replay))
+            suite.case("the binlog archive replays", replay.seconds, problem, type="FAIL", skipped=skipped)
+        add_comparison_cases(suite, result.comparison)
         if order.max_rto is not None:
             rto = result.rto_seconds
             over = f"{rto:.3f} s, the budget is {order.max_rto:g} s" if rto is not None and rto > order.max_rto else ""

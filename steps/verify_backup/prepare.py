@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from dataclasses import dataclass, replace
 from datetime import datetime
 from importlib.metadata import version
@@ -87,6 +88,26 @@ class VerifyPrepareOutputs:
     default=900,
     help="Seconds that the scratch cluster may take to start.",
 )
+@option(
+    "--compare",
+    type=click.Choice(["backup", "source"]),
+    default="backup",
+    help="Compare the restored data with the backup (backup), or also replay the binlog archive and compare every "
+    "table, definition and account with the live cluster (source).",
+)
+@option(
+    "--compare-server",
+    type=OBJECT_NAME,
+    default=None,
+    help="Server that compare=source reads: a pod's name, primary or secondary. Empty: the secondary with the least "
+    "lag, or the only server.",
+)
+@option(
+    "--rate-limit",
+    type=click.FloatRange(min=0),
+    default=0,
+    help="Read at most this many MB of rows per second on the live cluster, for compare=source. 0: no limit.",
+)
 def verify_prepare(
     namespace: str,
     cluster: str,
@@ -99,8 +120,12 @@ def verify_prepare(
     max_age: str | None,
     parallel: int,
     timeout_seconds: int,
+    compare: str = "backup",
+    compare_server: str | None = None,
+    rate_limit: float = 0,
 ) -> VerifyPrepareOutputs:
     """Find the backup and the user's queries, and check every parameter, before anything is made."""
+    check_comparison(cluster, mode, compare, compare_server, rate_limit)
     kube = client.connect(namespace)
     # A budget that is no length of time is told now, not after the restore.
     budgets = [None if text is None else parse_duration(text) for text in (max_rto, max_age)]
@@ -129,6 +154,9 @@ def verify_prepare(
             queries_from=queries_from,
             questions=tuple(questions),
             binlogs=mode == "full" and has_archive(kube, bucket, cluster),
+            compare=compare,
+            compare_server=compare_server or "",
+            rate_limit=rate_limit,
         )
         # The steps that follow read on: nobody may remove the backup between two of them.
         with read_lease(bucket, name, run, lingers=True):
@@ -151,6 +179,23 @@ def verify_prepare(
     path.write_bytes(dump_record(order))
     age = order.age_seconds if order.moment else None
     return VerifyPrepareOutputs(order.backup, age, mode == "full" and not order.problem, path)
+
+
+def check_comparison(cluster: str, mode: str, compare: str, server: str | None, rate_limit: float) -> None:
+    """Check the parameters of compare=source.
+
+    Raises:
+        BadParameters: they contradict each other, or `server` cannot be a server of the cluster.
+    """
+    if compare == "source" and mode != "full":
+        raise BadParameters(f"compare=source needs a restore, and mode={mode} only reads the files. Set mode=full.")
+    if compare != "source" and (server or rate_limit):
+        raise BadParameters("compare-server and rate-limit apply only to compare=source. Set that, or omit them.")
+    if server and not re.fullmatch(rf"primary|secondary|{re.escape(cluster)}-\d+", server):
+        raise BadParameters(
+            f"compare-server={server} is not a server of {cluster}. Give primary, secondary, or a pod such as "
+            f"{cluster}-1."
+        )
 
 
 def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:

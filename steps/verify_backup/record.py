@@ -57,6 +57,9 @@ class VerificationRequest:
         queries_from: ConfigMap of the questions, empty where there is none.
         questions: the user's.
         binlogs: whether the binlog archive is replayed after the checks.
+        compare: backup, or source to also compare the recovered data with the live cluster.
+        compare_server: the server to compare with, as the parameter names it; empty for the default.
+        rate_limit: MB of rows per second that are read on that server; 0 for no limit.
     """
 
     run: str
@@ -88,6 +91,9 @@ class VerificationRequest:
     queries_from: str = ""
     questions: tuple[UserQuery, ...] = ()
     binlogs: bool = False
+    compare: str = "backup"
+    compare_server: str = ""
+    rate_limit: float = 0.0
 
 
 @dataclass(frozen=True)
@@ -199,6 +205,60 @@ class DataResult:
     notes: tuple[str, ...] = ()
 
 
+@dataclass(frozen=True)
+class Difference:
+    """One way in which the recovered copy differs from the source.
+
+    Attributes:
+        kind: the object's kind, such as table, view or account.
+        name: the object's name, quoted as in SQL.
+        detail: the rest of a sentence that begins with kind and name.
+    """
+
+    kind: str
+    name: str
+    detail: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name} {self.detail}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Comparison:
+    """The recovered copy, compared with a snapshot of the source.
+
+    Attributes:
+        server: the pod that was read.
+        snapshots: the GTID set of each snapshot that was compared; empty if the comparison did not run. Tables that
+            DDL changed while they were read are compared in a later snapshot.
+        tables: number of tables whose rows were compared.
+        rows: the source's rows in those tables.
+        bytes: approximate size of all rows that were read on the source.
+        definitions: number of definitions that were compared.
+        accounts: number of accounts that were compared.
+        seconds: total duration, including the replay.
+        lock_seconds: the longest time for which the source's instance lock was held.
+        differences: all differences that were found.
+        uncompared: tables whose rows could not be compared.
+        reason: why the comparison did not run, or left tables uncompared.
+        expected: the documented exceptions that apply to this cluster, as sentences.
+    """
+
+    server: str = ""
+    snapshots: tuple[str, ...] = ()
+    tables: int = 0
+    rows: int = 0
+    bytes: int = 0
+    definitions: int = 0
+    accounts: int = 0
+    seconds: float = 0.0
+    lock_seconds: float = 0.0
+    differences: tuple[Difference, ...] = ()
+    uncompared: tuple[str, ...] = ()
+    reason: str = ""
+    expected: tuple[str, ...] = ()
+
+
 @dataclass(frozen=True, kw_only=True)
 class ReplayResult:
     """The binlog archive, replayed on top of the backup and compared with the live cluster.
@@ -212,6 +272,8 @@ class ReplayResult:
         rpo_seconds: the age of the oldest of those then, 0 if there was none; None if that is not known.
         problem: why the archive does not lead to the present; empty if it does.
         notes: what changes no verdict but should be known.
+        incomplete: the objects that the recovery named if it ended incomplete; empty if it was complete.
+        comparison: the result of compare=source; None if it was not requested, or the archive is unusable.
     """
 
     transactions: int | None = None
@@ -222,6 +284,8 @@ class ReplayResult:
     rpo_seconds: float | None = None
     problem: str = ""
     notes: tuple[str, ...] = ()
+    incomplete: str = ""
+    comparison: Comparison | None = None
 
 
 def now() -> str:

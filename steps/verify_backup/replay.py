@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -15,36 +14,31 @@ from steps.archive_binlogs.members import read_logs
 from steps.archive_binlogs.stream import follow
 from steps.binlogs.archive import Extent, archives_of
 from steps.binlogs.documents import iso
-from steps.binlogs.plan import RecoveryPlan, RecoveryTarget, plan_recovery
-from steps.binlogs.replay import replay
 from steps.binlogs.spans import belongs_to, gtids_of, span_of
 from steps.declare import artifact, input_file, option, outputs_folder, step
 from steps.dumps.catalog import Backup, finished_backups
-from steps.dumps.encryption import Keyring
 from steps.dumps.leases import read_lease
 from steps.errors import StepError, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.log import log
-from steps.mysql.connection import Credentials, query, root_credentials
+from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.gtid import GtidSet
 from steps.mysql.topology import server_addresses
 from steps.parameters import NAMESPACE_NAME
-from steps.restore.recovery import SETTINGS
 from steps.restore.rows import Target
 from steps.restore.step import wait_for_primary
 from steps.s3.bucket import Bucket
+from steps.verify_backup.compare import CompareOptions, LiveCluster, SourceComparison, wait_for_archive
 from steps.verify_backup.record import ORDER, REPLAY, ReplayResult, VerificationRequest, dump_record, load_record
-
-LiveCluster = Callable[[], tuple[Mapping[str, str], Credentials]]
-"""Returns the addresses of the live cluster's servers by pod, and its administrator."""
+from steps.verify_backup.recovery import ScratchRecovery
 
 
 @dataclass(frozen=True)
 class VerifyReplayOutputs:
     """What was found."""
 
-    replay: Path = artifact("How far the binlog archive leads, and what it lacks.", REPLAY)
+    replay: Path = artifact("How far the binlog archive leads, what it lacks, and the comparison.", REPLAY)
 
 
 @step("verify-replay")
@@ -56,12 +50,16 @@ def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(given.scratch))
     scratch = Target(wait_for_primary(kube, given.scratch, credentials), credentials)
+    options = CompareOptions(server=given.compare_server, parallel=given.parallel, rate_limit=given.rate_limit)
     with closing(Bucket.from_environment()) as bucket, read_lease(bucket, given.backup, given.run, lingers=True):
         backup = next((one for one in finished_backups(bucket) if one.name == given.backup), None)
         if backup is None:
             raise StepError(f"Backup {given.backup} was removed during its verification: verify another one.")
-        found = check_archive(bucket, backup, scratch, partial(_live_cluster, kube, backup.cluster))
+        live = partial(_live_cluster, kube, backup.cluster)
+        found = check_archive(bucket, backup, scratch, live, options if given.compare == "source" else None)
     log("archive-verified", transactions=found.transactions, rpo_seconds=found.rpo_seconds, problem=found.problem)
+    if result := found.comparison:
+        log("source-compared", tables=result.tables, differences=len(result.differences), reason=result.reason)
     path = outputs_folder() / REPLAY
     path.write_bytes(dump_record(found))
     return VerifyReplayOutputs(path)
@@ -71,49 +69,57 @@ def _live_cluster(kube: Kube, name: str) -> tuple[Mapping[str, str], Credentials
     return server_addresses(kube.servers(name)), root_credentials(kube, kube.cluster(name))
 
 
-def check_archive(bucket: Bucket, backup: Backup, scratch: Target, live: LiveCluster) -> ReplayResult:
+def check_archive(
+    bucket: Bucket, backup: Backup, scratch: Target, live: LiveCluster, compare: CompareOptions | None = None
+) -> ReplayResult:
     """Replay the archive that continues a backup into a server that holds that backup.
+
+    With `compare`, the replay ends at a snapshot of the live cluster, and the two are compared.
 
     Raises:
         Temporary: S3 or the scratch cluster went away; calling this again goes on.
     """
+    comparison = None
     try:
-        for archive in archives_of(bucket, backup.namespace, backup.cluster):
-            extent = archive.extent() if belongs_to(backup, archive.history) else None
-            if extent and gtids_of(backup).contains(extent.first.before):
-                return _check_history(extent, backup, scratch, live)
+        if (extent := _find_history(bucket, backup, wait=compare is not None)) is None:
+            note = "No binlog archive continues this backup: that takes a backup without include, made while it is on."
+            return ReplayResult(notes=(note,))
+        span = span_of(backup, extent)
+        if span is None:
+            return _behind_backup(extent, backup)
+        if span.gap:
+            return ReplayResult(
+                problem=f"The binlog archive has a gap after this backup: {span.gap} were purged before they were "
+                "archived. Later moments need a newer backup."
+            )
+        rpo = _measure_rpo(extent, live)  # first: what is committed during the replay is no loss
+        recovery = ScratchRecovery(extent.archive, backup, scratch)
+        if compare:
+            comparison = SourceComparison(extent.archive, backup, scratch, live, compare)
+            comparison.run(recovery.advance)
+        if recovery.result.transactions is None:
+            recovery.advance()
     except Temporary:
         raise
     except StepError as error:
-        return ReplayResult(problem=f"The binlog archive does not replay: {error}")
-    return ReplayResult(
-        notes=("No binlog archive continues this backup: that takes a backup without include, made while it is on.",)
-    )
+        found = ReplayResult(problem=f"The binlog archive does not replay: {error}")
+    else:
+        found = replace(recovery.result, missing=rpo.missing, rpo_seconds=rpo.rpo_seconds, notes=rpo.notes)
+        if extent.status and extent.status.problem:
+            found = replace(found, notes=(*found.notes, f"The archiver reports: {extent.status.problem.rstrip('.')}."))
+    return replace(found, comparison=comparison.result if comparison else None)
 
 
-def _check_history(extent: Extent, backup: Backup, scratch: Target, live: LiveCluster) -> ReplayResult:
-    span = span_of(backup, extent)
-    if span is None:
-        return _behind_backup(extent, backup)
-    if span.gap:
-        return ReplayResult(
-            problem=f"The binlog archive has a gap after this backup: {span.gap} were purged before they were "
-            "archived. Later moments need a newer backup."
-        )
-    found = _measure_rpo(extent, live)  # first: what is committed during the replay is no loss
-    started, keyring = time.monotonic(), Keyring.read(os.environ)
-    plan = plan_recovery(extent.archive.bucket, [backup], RecoveryTarget(), keyring)
-    notes = _apply(plan, scratch, keyring)
-    if extent.status and extent.status.problem:
-        notes.append(f"The archiver reports: {extent.status.problem.rstrip('.')}.")
-    return replace(
-        found,
-        transactions=len(plan.gtids),
-        last_gtid=str(plan.last.gtid) if plan.last else "",
-        last_committed=iso(plan.last.time) if plan.last else "",
-        seconds=round(time.monotonic() - started, 3),
-        notes=(*found.notes, *notes),
-    )
+def _find_history(bucket: Bucket, backup: Backup, *, wait: bool) -> Extent | None:
+    """Return the history that continues a backup; with `wait`, after giving it time to reach a new backup."""
+    for archive in archives_of(bucket, backup.namespace, backup.cluster):
+        extent = archive.extent() if belongs_to(backup, archive.history) else None
+        if extent and gtids_of(backup).contains(extent.first.before):
+            if wait and span_of(backup, extent) is None:
+                wait_for_archive(archive, gtids_of(backup))
+                return archive.extent()
+            return extent
+    return None
 
 
 def _behind_backup(extent: Extent, backup: Backup) -> ReplayResult:
@@ -146,17 +152,3 @@ def _first_commit(address: str, credentials: Credentials, known: GtidSet) -> dat
     with suppress(StepError), follow(address, credentials, known) as stream:
         return next(stream.reader.transactions()).committed
     return None
-
-
-def _apply(plan: RecoveryPlan, scratch: Target, keyring: Keyring | None) -> list[str]:
-    """Replay a plan with the settings of a recovery; return notes on what was left out."""
-    workers = "replica_parallel_workers"
-    with scratch.session() as connection:
-        query(connection, f"SET GLOBAL {workers} = %s", [SETTINGS[workers]])
-        query(connection, "SET GLOBAL group_replication_transaction_size_limit = 0")
-    withheld = replay(scratch.host, scratch.credentials, plan, keyring)
-    return [
-        f"A recovery leaves out {gtid}: it changes {', '.join(users)} together with one of the cluster's own accounts."
-        for gtid, users in withheld.items()
-        if users
-    ]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -53,6 +53,10 @@ class VerifyReportOutputs:
     html: Path | None = artifact("The report for people.", HTML)
     json: Path | None = artifact("The report for programs.", JSON)
     xml: Path | None = artifact("The report for CI, as JUnit XML.", XML)
+    comparison: str = parameter(
+        "Result of compare=source: equal, different, partial, not-run or not-requested.", is_global=True, default=""
+    )
+    comparison_detail: str = parameter("What compare=source found, or why it did not run.", is_global=True, default="")
 
 
 @step("verify-report")
@@ -98,9 +102,11 @@ def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> V
     if f"{place}/{JSON}" in bucket.keys(f"{place}/"):
         log("report-skipped", why="the run has its report")
         known = json.loads(bucket.get(f"{place}/{JSON}"))
-        return VerifyReportOutputs(
+        outputs = VerifyReportOutputs(
             str(known["verdict"]), known["rto_seconds"], known["rpo_seconds"], f"{place}/{HTML}", None, None, None
         )
+        compared = known.get("comparison", {})
+        return replace(outputs, comparison=compared.get("status", ""), comparison_detail=compared.get("detail", ""))
     result = read_result(bucket, place, stopped=stopped)
     if result is None:
         log("report-skipped", why="nothing was begun")
@@ -147,7 +153,17 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
         log("verdict-stored", key=key)
     # The note of who reads lingers between the steps, and nobody reads any more.
     bucket.delete(f"{leases.FOLDER}/{result.order.backup}/{result.order.run}.lingers")
-    return VerifyReportOutputs(result.outcome.value, result.rto_seconds, result.rpo_seconds, report, html, machine, xml)
+    return VerifyReportOutputs(
+        result.outcome.value,
+        result.rto_seconds,
+        result.rpo_seconds,
+        report,
+        html,
+        machine,
+        xml,
+        comparison=result.comparison.status,
+        comparison_detail=result.comparison.detail,
+    )
 
 
 def summary(result: Result, report: str) -> dict[str, Any]:
@@ -163,4 +179,5 @@ def summary(result: Result, report: str) -> dict[str, Any]:
         "mode": result.order.mode,
         "sound": result.sound,
         "problems": list(result.problems),
+        "comparison": result.comparison.status,
     }

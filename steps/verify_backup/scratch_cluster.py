@@ -13,6 +13,7 @@ import time
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from steps.declare import artifact, input_file, option, outputs_folder, step, target_options
 from steps.errors import Refused, Temporary
@@ -91,13 +92,18 @@ def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchO
     assert sight.topology.primary is not None
     version = sight.topology.primary.version
     for member in sight.topology.members:
-        # The backup's events would change rows while they are compared.
         with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
-            query(connection, "SET PERSIST event_scheduler = OFF")
+            stop_events(connection)
     path = outputs_folder() / SCRATCH
     path.write_bytes(dump_record(ScratchTimes(given.scratch, requested, now(), version, given.servers)))
     log("scratch-cluster-ready", cluster=given.scratch, version=version)
     return VerifyScratchOutputs(path)
+
+
+def stop_events(connection: Any) -> None:
+    """Turn a server's event scheduler off, also after a restart. Events would change rows before they are compared."""
+    if query(connection, "SELECT @@global.event_scheduler")[0][0] != "DISABLED":
+        query(connection, "SET PERSIST event_scheduler = OFF")
 
 
 @step("verify-remove")

@@ -1,9 +1,11 @@
 """The verdict on a backup: a function of what the steps of its verification found. Pure.
 
 - FAIL: a file is missing or damaged, the backup does not restore, the restored data differs, a query of the user is not
-  answered as expected, a budget (RTO, age) is broken, or the binlog archive does not replay.
+  answered as expected, a budget (RTO, age) is broken, the binlog archive does not replay completely, or the recovered
+  copy differs from the source.
 - ABORTED: the run was stopped before it was through, and nothing was found to be wrong until then.
-- INVALID: it did not come to its end for another reason; that proves nothing of the backup.
+- INVALID: it did not come to its end for another reason; that proves nothing of the backup. This includes a
+  comparison with the source that was requested and did not cover everything.
 - PASS: none of these.
 """
 
@@ -13,6 +15,7 @@ from dataclasses import dataclass
 
 from steps.dumps.manifest import MANIFEST
 from steps.report.verdict import Outcome
+from steps.verify_backup.comparison_report import ComparisonSummary, describe_recovery, replay_problems, summarize
 from steps.verify_backup.content import join_names
 from steps.verify_backup.expectations import format_expectation
 from steps.verify_backup.record import (
@@ -86,6 +89,11 @@ class Result:
     replay: ReplayResult | None = None
 
     @property
+    def comparison(self) -> ComparisonSummary:
+        """Whether the recovered copy was compared with the source, and the result."""
+        return summarize(self.order, self.replay)
+
+    @property
     def rpo_seconds(self) -> float | None:
         """Seconds of writes that a recovery would lose: with the archive if that is proven, else the backup's age."""
         if self.replay and self.replay.rpo_seconds is not None:
@@ -121,24 +129,28 @@ def judge(
     broken = _wrong_answers(checks) + _over_budget(order, rto)
     missing = _unfinished(order, objects, scratch, restoration, checks)
     sound = False if damage else None if missing else True
-    if replay and replay.problem:
-        broken.append(replay.problem)
+    compared = summarize(order, replay)
+    differences = [f"After the recovery, {each}." for each in compared.found.differences]
+    recovery = replay_problems(replay) + _shorten(differences, "differences from the source")
+    uncompared = compared.detail if compared.status in ("not-run", "partial") else ""
     if order.binlogs and replay is None:
         missing = missing or "the binlog archive was not replayed"
-    if damage or broken:
+    if damage or broken or recovery:
         outcome = Outcome.FAIL
-    elif missing:
+    elif missing or uncompared:
         outcome = Outcome.ABORTED if stopped else Outcome.INVALID
     else:
         outcome = Outcome.PASS
-    problems = damage + broken
+    problems = damage + broken + recovery
     if missing and outcome is not Outcome.FAIL:
         problems.append(f"{'The run was stopped' if stopped else 'The run did not come to its end'}: {missing}.")
+    elif uncompared and outcome is not Outcome.FAIL:
+        problems.append(uncompared)
     notes = _passed_checks(order, objects, checks) + _replay_notes(replay) + _remarks(order, objects, checks)
-    first = (damage or _answers_in_short(checks) or broken or [missing])[0]
+    first = (damage or _answers_in_short(checks) or broken or recovery or [missing])[0]
     sentence = _sentence(order, outcome, first, rto)
-    if replay and problems == [replay.problem]:
-        sentence = f"{order.backup} restores, but its binlog archive does not lead to the present"
+    if sound and not broken and (ending := describe_recovery(replay, compared)):
+        sentence = f"{order.backup} restores, {ending}"
     return Result(
         order,
         objects,
@@ -290,9 +302,10 @@ def _replay_notes(replay: ReplayResult | None) -> list[str]:
         return []
     found = []
     if replay.transactions:
+        end = f", up to {replay.last_gtid}, committed at {replay.last_committed}" if replay.last_gtid else ""
         found.append(
             f"The binlog archive replays: {replay.transactions:,} transaction{'s' * (replay.transactions > 1)} in "
-            f"{format_duration(replay.seconds)}, up to {replay.last_gtid}, committed at {replay.last_committed}."
+            f"{format_duration(replay.seconds)}{end}."
         )
     if replay.rpo_seconds:
         found.append(

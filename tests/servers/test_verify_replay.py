@@ -56,7 +56,7 @@ def test_the_rpo_is_the_age_of_the_oldest_missing_write_before_the_replay(shop, 
 
     times = [datetime.now(UTC)]
     missing = shop.commit("INSERT INTO shop.t VALUES (2)")
-    monkeypatch.setattr(replay, "replay", lambda *_: times.append(datetime.now(UTC)) or {})
+    monkeypatch.setattr(replay.ScratchRecovery, "advance", lambda *_: times.append(datetime.now(UTC)))
     found = check(shop, scratch)
     assert found.missing == str(missing) and 0 < found.rpo_seconds <= (times[1] - times[0]).total_seconds()
 

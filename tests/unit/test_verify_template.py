@@ -60,7 +60,8 @@ def test_nothing_is_restored_where_a_file_is_damaged_or_only_files_are_asked_for
 def test_results_are_global_and_rights_are_what_each_step_needs(spec: dict[str, Any]) -> None:
     found = templates(spec)
     outputs = [o for t in found.values() for o in (t.get("outputs") or {}).get("parameters", []) if o.get("globalName")]
-    assert {o["globalName"] for o in outputs} == {"verdict", "backup", "report", "rto-seconds", "rpo-seconds"}
+    names = {"verdict", "backup", "report", "rto-seconds", "rpo-seconds", "comparison", "comparison-detail"}
+    assert {o["globalName"] for o in outputs} == names
     variables = {
         name: {variable["name"] for variable in template["container"]["env"]}
         for name, template in found.items()

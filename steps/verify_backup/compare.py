@@ -1,0 +1,184 @@
+"""compare=source: snapshot the live cluster, recover the copy to the snapshot's GTID set, and compare the two.
+
+The source is not locked while its rows are read, so DDL can invalidate a table's checksum. Such a table is compared
+again in a later snapshot, to which the copy is then recovered.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from typing import Any
+
+from steps.backup.rate_limit import RateLimiter
+from steps.binlogs.archive import Archive
+from steps.dumps.catalog import Backup
+from steps.dumps.row_reader import SESSION_SQL
+from steps.dumps.server_schema import Selection
+from steps.errors import StepError
+from steps.log import log
+from steps.mysql.connection import Credentials, query
+from steps.mysql.gtid import GtidSet
+from steps.restore.load import release_of
+from steps.restore.rows import Target
+from steps.verify_backup.checksums import checksum_again
+from steps.verify_backup.content import READ_TIMEOUT_SECONDS, join_names
+from steps.verify_backup.differences import compare_inventories, describe_rows
+from steps.verify_backup.inventory import ObjectName, TableVersion, read_inventory
+from steps.verify_backup.record import Comparison, Difference
+from steps.verify_backup.source import SourceSnapshot, choose_server, read_source, wait_until_applied
+
+LiveCluster = Callable[[], tuple[Mapping[str, str], Credentials]]
+"""Returns the addresses of the live cluster's servers by pod, and its administrator."""
+
+MAX_SNAPSHOTS = 3
+ARCHIVE_SECONDS = 120.0
+"""How long the archive may make no progress toward a snapshot, in addition to the archiver's allowed lag."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CompareOptions:
+    """The parameters compare-server, parallel and rate-limit (MB per second; 0 for no limit)."""
+
+    server: str = ""
+    parallel: int = 4
+    rate_limit: float = 0.0
+
+
+def wait_for_archive(archive: Archive, gtids: GtidSet) -> GtidSet:
+    """Wait for an archive to reach a GTID set while it makes progress; return the transactions that it still lacks."""
+    lacking, progressed = gtids, time.monotonic()
+    while True:
+        extent = archive.extent()
+        if (left := gtids - extent.last.known) != lacking:
+            lacking, progressed = left, time.monotonic()
+        timeout = ARCHIVE_SECONDS + (extent.status.max_lag_seconds if extent.status else 0)
+        if not lacking or time.monotonic() - progressed > timeout:
+            return lacking
+        time.sleep(0.5)
+
+
+class SourceComparison:
+    """Compares a restored backup, recovered from its archive, with the cluster that it was made of.
+
+    Args:
+        archive: the binlog archive that continues the backup.
+        backup: the backup that the copy holds.
+        copy: the scratch cluster's primary.
+        live: finds the source's servers.
+        options: the user's parameters.
+
+    Attributes:
+        result: the findings so far. They stay valid if `run` raises an error.
+    """
+
+    def __init__(
+        self, archive: Archive, backup: Backup, copy: Target, live: LiveCluster, options: CompareOptions
+    ) -> None:
+        self._archive, self._backup, self._copy = archive, backup, copy
+        self._live, self._options = live, options
+        self._selection = Selection()
+        self._settled: dict[ObjectName, TableVersion] = {}
+        self._rows: dict[ObjectName, int] = {}
+        self._differences: dict[tuple[str, ...], Difference] = {}
+        self.result = Comparison()
+
+    def run(self, recover_to: Callable[[GtidSet], None]) -> None:
+        """Compare, with `recover_to` bringing the copy to a GTID set. A problem of the source becomes `result.reason`.
+
+        Raises:
+            Temporary: S3 or the copy is unavailable.
+            StepError: the archive does not replay.
+        """
+        started = time.monotonic()
+        for _ in range(MAX_SNAPSHOTS):
+            if (source := self._read_source()) is None:
+                break
+            if lacking := wait_for_archive(self._archive, source.gtids):
+                reason = f"The binlog archive did not reach the snapshot: it lacks {lacking}. Run check-cluster."
+                self.result = replace(self.result, reason=reason)
+                break
+            recover_to(source.gtids)
+            with ExitStack() as stack:
+                sessions = (self._copy.session(READ_TIMEOUT_SECONDS) for _ in range(self._options.parallel))
+                self._compare(source, [stack.enter_context(each) for each in sessions])
+            if not self.result.uncompared:
+                break
+            log("tables-not-compared", tables=self.result.uncompared, reason=self.result.reason)
+        self.result = replace(self.result, seconds=round(time.monotonic() - started, 3))
+
+    def _read_source(self) -> SourceSnapshot | None:
+        options, history = self._options, self._archive.history
+        archived = self._archive.extent().last.known
+        with self._copy.session() as connection:
+            version = str(query(connection, "SELECT VERSION()")[0][0])
+        try:
+            addresses, credentials = self._live()
+            server = choose_server(self._backup.cluster, addresses, credentials, options.server)
+            self.result = replace(self.result, server=server.pod)
+            if release_of(server.version) != release_of(version):
+                raise StepError(
+                    f"{server.pod} runs MySQL {server.version} and the scratch cluster runs {version}, which may show "
+                    "definitions differently. Finish the upgrade, and verify a new backup."
+                )
+            wait_until_applied(server, credentials, history.group, archived)
+            users = (credentials.user, self._copy.credentials.user, history.administrator, "mysql_router*")
+            self._selection = Selection(exclude=self._backup.exclude, exclude_users=users)
+            limiter = RateLimiter(options.rate_limit * 1e6)
+            return read_source(
+                server, credentials, self._selection, self._settled, parallel=options.parallel, limiter=limiter
+            )
+        except StepError as error:
+            self.result = replace(self.result, reason=str(error))
+            return None
+
+    def _compare(self, source: SourceSnapshot, connections: list[Any]) -> None:
+        for connection in connections:
+            query(connection, SESSION_SQL)
+        copy = read_inventory(connections[0], self._selection)
+        found = compare_inventories(source.inventory, copy, self._backup.omitted)
+        found.exceptions["The backup excludes these schemas and tables"] += self._backup.exclude
+        for each in found.differences:
+            self._differences.setdefault((each.kind, each.name, each.detail), each)
+        # A table that the copy lacks is already a difference.
+        present = [name for name in source.checksums if name in copy.tables]
+        uncompared = self._compare_rows(source, present, connections)
+        before = self.result
+        self.result = replace(
+            before,
+            snapshots=(*before.snapshots, str(source.gtids)),
+            tables=len(self._rows),
+            rows=sum(self._rows.values()),
+            bytes=before.bytes + sum(one.size for each in source.checksums.values() for one in each.ranges),
+            definitions=len(source.inventory.definitions),
+            accounts=len(source.inventory.accounts),
+            lock_seconds=max(before.lock_seconds, source.lock_seconds),
+            differences=tuple(self._differences.values()),
+            uncompared=tuple(map(str, uncompared)),
+            reason=join_names([f"{name}: {why}" for name, why in uncompared.items()]),
+            expected=tuple(found.expected),
+        )
+
+    def _compare_rows(
+        self, source: SourceSnapshot, names: list[ObjectName], connections: list[Any]
+    ) -> dict[ObjectName, str]:
+        """Compare tables' rows; return the tables that need another snapshot, and why."""
+        by_ddl = "DDL changed it while it was read"
+        errors = {name: source.checksums[name].error for name in names}
+        uncompared = {name: by_ddl if name in source.changed else error for name, error in errors.items() if error}
+        readable = [name for name in names if name not in uncompared]
+        copies = checksum_again(connections, [source.checksums[name] for name in readable])
+        for name, copy in zip(readable, copies, strict=True):
+            # The count does not rely on the key ranges, so it would reveal rows that they miss on both servers.
+            rows = 0 if copy.error else int(query(connections[0], f"SELECT COUNT(*) FROM {name}")[0][0])
+            detail = describe_rows(source.checksums[name], copy, rows)
+            if detail and name in source.changed:
+                uncompared[name] = by_ddl
+                continue
+            self._settled[name] = source.versions[name]
+            self._rows[name] = source.checksums[name].rows
+            if detail:
+                self._differences.setdefault(("rows", str(name)), Difference(name.kind, str(name), detail))
+        return uncompared

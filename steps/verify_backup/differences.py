@@ -1,0 +1,169 @@
+"""Names the differences between a source and its recovered copy, and the documented exceptions. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
+
+from steps.dumps.ddl_reader import Statement
+from steps.dumps.key_ranges import KeyRange
+from steps.mysql.connection import quoted
+from steps.restore.adapt_program import with_reads_sql_data
+from steps.restore.adapt_table import without_place
+from steps.restore.grants import object_of_grant
+from steps.verify_backup.accounts import PASSWORD_HASH
+from steps.verify_backup.checksums import TableChecksums
+from steps.verify_backup.content import join_names
+from steps.verify_backup.definitions import describe_difference, normalize
+from steps.verify_backup.inventory import Inventory, ObjectName
+from steps.verify_backup.record import Difference
+
+ON_SOURCE = "on the source"
+MISSING, EXTRA = "is missing in the copy", "exists only in the copy"
+
+_ADDED_KEY = re.compile(r"^  (?:`my_row_(?:id|key)` .*INVISIBLE|PRIMARY KEY \(`my_row_(?:id|key)`\)).*\n", re.MULTILINE)
+_ENGINE = re.compile(r"^(\) *)ENGINE=\w+(.*?)(?: ROW_FORMAT=FIXED|$)", re.MULTILINE)
+_READ_ONLY = re.compile(r" */\* READ ONLY = 1 \*/")
+_EVENT_STATUS = re.compile(r"( ON COMPLETION (?:NOT )?PRESERVE) (?:ENABLE|DISABLE(?: ON (?:REPLICA|SLAVE))?)")
+
+
+@dataclass
+class Findings:
+    """Differences, and the names of the objects to which each documented exception applies."""
+
+    differences: list[Difference] = field(default_factory=list)
+    exceptions: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+
+    @property
+    def expected(self) -> list[str]:
+        """One sentence for each exception that applies."""
+        return [f"{text}: {join_names(names, len(names))}." for text, names in self.exceptions.items() if names]
+
+
+def compare_inventories(source: Inventory, copy: Inventory, omitted: Collection[str] = ()) -> Findings:
+    """Compare all definitions and accounts. `omitted` has the broken views that the backup left out."""
+    found = Findings()
+    for name in sorted(source.definitions.keys() | copy.definitions.keys()):
+        if name not in source.definitions:
+            found.differences.append(Difference(name.kind, str(name), EXTRA))
+        elif name in copy.definitions:
+            _compare_definition(name, source, copy, found)
+        elif name.kind == "view" and f"{name.schema}.{name.name}" in omitted:
+            found.exceptions["Views that the backup left out because they were broken"].append(str(name))
+        else:
+            found.differences.append(Difference(name.kind, str(name), MISSING))
+    for account in sorted(source.accounts.keys() | copy.accounts.keys()):
+        details = _compare_account(account, source, copy, found)
+        found.differences += [Difference("account", account, detail) for detail in details]
+    found.exceptions["Accounts whose secondary password was not compared"] += source.second_passwords
+    return found
+
+
+def _compare_definition(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> None:
+    def text(inventory: Inventory, statements: list[str]) -> str:
+        return normalize(name.kind, map(Statement, statements), inventory.collations)
+
+    old, new = ([each.sql for each in side.definitions[name]] for side in (source, copy))
+    exception = ""
+    if name.kind == "table":
+        old, new = [_expected_table(name, source, copy, found)], [_without_added_key(name, source, copy, found)]
+        order, copy_order = source.tables[name].triggers, copy.tables[name].triggers
+        if order != copy_order and sorted(order) == sorted(copy_order):
+            detail = f"runs its triggers in the order {', '.join(copy_order)}, {ON_SOURCE} {', '.join(order)}"
+            found.differences.append(Difference(name.kind, str(name), detail))
+    elif name.kind == "event":
+        old, new = ([_EVENT_STATUS.sub(r"\1", sql, count=1) for sql in side] for side in (old, new))
+        exception = "" if name[1:] in copy.enabled_events else "Events that are disabled in the copy"
+    elif name.kind == "schema" and _READ_ONLY.search(old[0]) and not _READ_ONLY.search(new[0]):
+        old, exception = [_READ_ONLY.sub("", old[0])], "Schemas that are READ ONLY only on the source"
+    elif name.kind == "function" and text(source, old) != text(copy, new):
+        redeclared = list(map(with_reads_sql_data, old))
+        if text(source, redeclared) == text(copy, new):
+            old, exception = redeclared, "Functions that the restore declared READS SQL DATA"
+    if exception:
+        found.exceptions[exception].append(str(name))
+    expected, there = text(source, old), text(copy, new)
+    if expected != there:
+        found.differences.append(Difference(name.kind, str(name), describe_difference(expected, there, ON_SOURCE)))
+    elif not expected:
+        found.differences.append(Difference(name.kind, str(name), "has a definition that neither server can show"))
+
+
+def _expected_table(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> str:
+    """Return the source's CREATE TABLE statement with the changes that a restore makes."""
+    created = source.definitions[name][0].sql
+    if (sql := without_place(created)) != created:
+        found.exceptions["Tables whose tablespace or data directory was not compared"].append(str(name))
+    if source.tables[name].engine != "InnoDB" and copy.tables[name].engine == "InnoDB":
+        found.exceptions["Tables that the restore converted to InnoDB"].append(str(name))
+        return _ENGINE.sub(r"\1ENGINE=InnoDB\2", sql)
+    return sql
+
+
+def _without_added_key(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> str:
+    sql = without_place(copy.definitions[name][0].sql)
+    if not source.tables[name].key and _ADDED_KEY.search(sql):
+        found.exceptions["Tables to which the restore added an invisible primary key"].append(str(name))
+        return _ADDED_KEY.sub("", sql)
+    return sql
+
+
+def _compare_account(account: str, source: Inventory, copy: Inventory, found: Findings) -> Iterator[str]:
+    """Yield the differences of an account, without any password hash."""
+    if account not in source.accounts or account not in copy.accounts:
+        yield MISSING if account in source.accounts else EXTRA
+        return
+    (old, old_grants), (new, new_grants) = source.accounts[account], copy.accounts[account]
+    if (before := PASSWORD_HASH.sub("", old)) != (after := PASSWORD_HASH.sub("", new)):
+        yield describe_difference(before, after, ON_SOURCE)
+    if PASSWORD_HASH.findall(old) != PASSWORD_HASH.findall(new):
+        yield f"has a different password than {ON_SOURCE}"
+    for grant in sorted(old_grants.keys() - new_grants.keys()):
+        if _can_grant(copy, grant, old_grants[grant]):
+            yield f"lacks “{grant}”"
+        else:
+            found.exceptions["Grants on objects that were dropped or left out of the backup"].append(f"“{grant}”")
+    yield from (f"has “{grant}” only in the copy" for grant in sorted(new_grants.keys() - old_grants.keys()))
+
+
+def _can_grant(copy: Inventory, grant: str, column: str) -> bool:
+    """Tell whether a grant's object exists. MySQL keeps grants on dropped objects, but does not accept new ones."""
+    if (about := object_of_grant(grant)) is None:
+        return True
+    kind = re.search(r" ON (FUNCTION|PROCEDURE|LIBRARY) `", grant)
+    kinds = (kind[1].lower(),) if kind else ("table", "view")
+    for name in copy.definitions:
+        if name.kind in kinds and (name.schema.lower(), name.name.lower()) == about:
+            table = copy.tables.get(name)
+            if not (column and table) or column.lower() in (quoted(each.name).lower() for each in table.columns):
+                return True
+    return False
+
+
+def describe_rows(source: TableChecksums, copy: TableChecksums, copy_rows: int) -> str:
+    """Return how a table's rows differ; empty if they are equal. `copy_rows` is a count of the whole copy."""
+    if copy.error:
+        return f"cannot be checksummed in the copy: {copy.error}"
+    there = {each.keys: (each.rows, each.total) for each in copy.ranges}
+    unequal = [each.keys for each in source.ranges if there[each.keys] != (each.rows, each.total)]
+    if copy_rows != source.rows:
+        detail = f"has {copy_rows:,} row{'s' * (copy_rows != 1)} in the copy and {source.rows:,} {ON_SOURCE}"
+    elif unequal:
+        detail = f"has different values in the copy than {ON_SOURCE}"
+    else:
+        return ""
+    key = source.table.key
+    # Other keys, such as e-mail addresses or tokens, do not belong in a report.
+    if unequal and len(source.ranges) > 1 and key[0].integer:
+        bounds = dict.fromkeys(_bounds(keys, len(key)) for keys in sorted(unequal, key=lambda keys: keys.low[:1]))
+        detail += f", with {quoted(key[0].name)} {join_names(list(bounds), 5)}"
+    return detail
+
+
+def _bounds(keys: KeyRange, columns: int) -> str:
+    last = int(keys.high[0]) - (columns == 1) if keys.high else None
+    if not keys.low:
+        return f"up to {last}"
+    return f"from {keys.low[0]}" + ("" if last is None else f" to {last}")

@@ -1,0 +1,137 @@
+"""Reads a server's definitions and accounts, in the same way on the source and on the recovered copy."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from steps.dumps import ddl_writer
+from steps.dumps.columns import as_text
+from steps.dumps.ddl_reader import Statement
+from steps.dumps.row_reader import SESSION_SQL, TableSource
+from steps.dumps.server_schema import SchemaInfo, Selection, TableInfo, read_accounts, read_enabled_events, read_schemas
+from steps.dumps.table_definition import read_exact_definition
+from steps.mysql.connection import query, quoted
+from steps.verify_backup.accounts import parse_accounts
+from steps.verify_backup.definitions import read_collations, show_definition
+
+_VIRTUAL = (
+    "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE extra LIKE 'VIRTUAL GEN%'"
+)
+_SECOND_PASSWORD = "SELECT user, host FROM mysql.user WHERE user_attributes->'$.additional_password' IS NOT NULL"
+_STORAGE = "SELECT name, table_id, total_row_versions FROM information_schema.innodb_tables"
+_COLUMNS = (
+    "SELECT table_schema, table_name, SUM(CRC32(CONCAT_WS(',', ordinal_position, HEX(column_name), HEX(column_type))))"
+    " FROM information_schema.columns GROUP BY 1, 2"
+)
+_ENCODED = re.compile(r"@(?:[0-9a-f]{4}|..)")
+"""A special character in MySQL's file name encoding, which InnoDB uses for table names."""
+
+
+class ObjectName(NamedTuple):
+    """A schema, or an object in one."""
+
+    kind: str
+    schema: str
+    name: str = ""
+
+    def __str__(self) -> str:
+        return quoted(self.schema) + (f".{quoted(self.name)}" if self.name else "")
+
+
+class TableVersion(NamedTuple):
+    """Changes whenever DDL can have changed the rows that a table's name stands for."""
+
+    columns: int | None
+    storage: frozenset[tuple[Any, ...]]
+
+
+@dataclass(frozen=True)
+class Inventory:
+    """Everything on a server that is compared, except rows.
+
+    Attributes:
+        tables: all selected tables.
+        definitions: the SQL of each schema, table, view, routine, trigger, event and library.
+        accounts: each account's CREATE USER statement and grants. It contains password hashes.
+        collations: the default collation of each character set.
+        virtual: schema, table and name of virtual columns, which have no stored values.
+        enabled_events: schema and name of the events that are enabled.
+        second_passwords: accounts that have a secondary password.
+    """
+
+    tables: dict[ObjectName, TableInfo]
+    definitions: dict[ObjectName, list[Statement]]
+    accounts: dict[str, tuple[str, dict[str, str]]]
+    collations: dict[str, str]
+    virtual: frozenset[tuple[str, ...]]
+    enabled_events: frozenset[tuple[str, str]]
+    second_passwords: tuple[str, ...]
+
+    def rows_of(self, name: ObjectName) -> TableSource:
+        """Return a table with the columns whose values are stored."""
+        table = self.tables[name]
+        stored = tuple(each for each in table.columns if (table.schema, table.name, each.name) not in self.virtual)
+        return TableSource(table.schema, table.name, stored, table.read_order)
+
+
+def read_inventory(connection: Any, selection: Selection) -> Inventory:
+    """Read the selected objects and accounts. No DDL may run meanwhile; the session's settings are changed."""
+    query(connection, SESSION_SQL)
+    # Statistics only serve the progress report. Reading them afresh would open every table.
+    query(connection, "SET SESSION information_schema_stats_expiry = DEFAULT")
+    catalog = read_schemas(connection, selection)
+    accounts = read_accounts(connection, selection)
+    second = {(as_text(user), as_text(host)) for user, host in query(connection, _SECOND_PASSWORD)}
+    return Inventory(
+        tables={ObjectName("table", each.schema, each.name): each for schema in catalog for each in schema.tables},
+        definitions={name: _definition(connection, name) for schema in catalog for name in _names(schema)},
+        accounts=parse_accounts(ddl_writer.users(connection, ddl_writer.Header("", ""), accounts)),
+        collations=read_collations(connection),
+        virtual=frozenset(tuple(map(as_text, row)) for row in query(connection, _VIRTUAL)),
+        enabled_events=read_enabled_events(connection),
+        second_passwords=tuple(ddl_writer.account_literal(each) for each in accounts if each in second),
+    )
+
+
+def _names(schema: SchemaInfo) -> Iterator[ObjectName]:
+    yield ObjectName("schema", schema.name)
+    for kind, names in {
+        "table": [table.name for table in schema.tables],
+        "trigger": [trigger for table in schema.tables for trigger in table.triggers],
+        "view": [*schema.views, *schema.broken_views],
+        "function": schema.functions,
+        "procedure": schema.procedures,
+        "event": schema.events,
+        "library": schema.libraries,
+    }.items():
+        yield from (ObjectName(kind, schema.name, name) for name in names)
+
+
+def _definition(connection: Any, name: ObjectName) -> list[Statement]:
+    if name.kind == "table":  # the dump's own function may scan the table, which is too slow under the instance lock
+        return [Statement(read_exact_definition(connection, name.schema, name.name))]
+    return show_definition(connection, name.schema, name.kind, name.name or name.schema, invisible_key=True)
+
+
+def read_versions(connection: Any, tables: Iterable[ObjectName]) -> dict[ObjectName, TableVersion]:
+    """Return the current version of each table. DDL may run meanwhile.
+
+    InnoDB's table ids reveal what columns do not: swapped tables, exchanged or truncated partitions, and a column that
+    was dropped and added again. Tables whose names differ only in special characters or in case share their storage
+    entries, which at worst causes one more snapshot.
+    """
+    query(connection, SESSION_SQL)
+    columns = {(as_text(schema), as_text(table)): int(total) for schema, table, total in query(connection, _COLUMNS)}
+    storage: dict[tuple[str, ...], set[tuple[Any, ...]]] = defaultdict(set)
+    for row in query(connection, _STORAGE):
+        parts = as_text(row[0]).lower().partition("#p#")[0].split("/")
+        storage[tuple(_ENCODED.sub("?", part.removesuffix("@@@")) for part in parts)].add(row)
+
+    def storage_of(name: ObjectName) -> frozenset[tuple[Any, ...]]:
+        return frozenset(storage[tuple(re.sub(r"[^0-9A-Za-z_]", "?", part).lower() for part in name[1:])])
+
+    return {name: TableVersion(columns.get(name[1:]), storage_of(name)) for name in tables}

@@ -1,0 +1,78 @@
+"""Continues a verification's restore as a point-in-time recovery, with the code that `restore until=...` runs."""
+
+from __future__ import annotations
+
+import os
+import time
+from dataclasses import asdict, replace
+
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import iso
+from steps.binlogs.plan import RecoveryPlan, RecoveryTarget, plan_recovery
+from steps.binlogs.recovery_state import RecoveryState, read_recovery
+from steps.binlogs.spans import gtids_of
+from steps.dumps.catalog import Backup
+from steps.dumps.encryption import Keyring
+from steps.errors import StepError
+from steps.mysql.connection import query
+from steps.mysql.gtid import GtidSet
+from steps.restore.load import RestoreOutputs
+from steps.restore.recovery import SETTINGS, recover
+from steps.restore.rows import Target
+from steps.verify_backup.record import ReplayResult
+from steps.verify_backup.scratch_cluster import stop_events
+
+
+class ScratchRecovery:
+    """Replays an archive into a scratch cluster that holds `backup`, in one or more stages.
+
+    Attributes:
+        result: what has been replayed; its `transactions` is None before the first stage.
+    """
+
+    def __init__(self, archive: Archive, backup: Backup, scratch: Target) -> None:
+        self._archive, self._backup, self._scratch = archive, backup, scratch
+        self.result = ReplayResult()
+
+    def advance(self, gtids: GtidSet | None = None) -> None:
+        """Replay exactly the transactions of a GTID set, or else the whole archive.
+
+        Raises:
+            Temporary: S3 or the scratch cluster is unavailable; calling this again continues.
+            StepError: the archive does not replay.
+        """
+        started = time.monotonic()
+        plan = self._plan(gtids)
+        self._reopen()
+        outputs = recover(self._scratch, plan)
+        incomplete = "" if outputs.verdict == "complete" else outputs.missing_objects or "see the log of verify-replay"
+        self.result = ReplayResult(
+            transactions=len(plan.gtids),
+            last_gtid=str(plan.last.gtid) if plan.last else "",
+            last_committed=iso(plan.last.time) if plan.last else "",
+            seconds=round(self.result.seconds + time.monotonic() - started, 3),
+            incomplete=incomplete or self.result.incomplete,
+        )
+
+    def _plan(self, gtids: GtidSet | None) -> RecoveryPlan:
+        plan = plan_recovery(self._archive.bucket, [self._backup], RecoveryTarget(), Keyring.read(os.environ))
+        if gtids is None:
+            return plan
+        # Members can commit independent transactions in different orders, so the set need not be a prefix.
+        wanted = gtids - gtids_of(self._backup)
+        if lacking := wanted - plan.gtids:
+            raise StepError(f"The history that continues {self._backup.name} does not hold {lacking}.")
+        return replace(plan, gtids=wanted, last=plan.last if plan.last and plan.last.gtid in wanted else None)
+
+    def _reopen(self) -> None:
+        """Record the scratch cluster as an unfinished recovery whose backup is loaded, so that `recover` resumes it."""
+        backup = self._backup
+        loaded = RestoreOutputs(backup.name, backup.rows or 0, 0, 0, backup.gtid_executed, "", "", "", "complete", "")
+        with self._scratch.session() as connection:
+            stop_events(connection)
+            query(connection, "SET GLOBAL group_replication_transaction_size_limit = 0")
+            # A recovery restores these values when it ends, so the event scheduler stays off.
+            current = {name: query(connection, f"SELECT @@global.{name}")[0][0] for name in SETTINGS}
+            settings = {name: value for name, value in current.items() if value != "DISABLED"}
+            state = read_recovery(connection) or RecoveryState(backup=backup.name, workflow="", settings=settings)
+            replace(state, outputs=asdict(loaded), done=False).save(connection)
