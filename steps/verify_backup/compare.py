@@ -17,7 +17,7 @@ from steps.binlogs.archive import Archive
 from steps.dumps.catalog import Backup
 from steps.dumps.row_reader import SESSION_SQL
 from steps.dumps.server_schema import Selection
-from steps.errors import StepError
+from steps.errors import StepError, Temporary
 from steps.log import log
 from steps.mysql.connection import Credentials, query
 from steps.mysql.gtid import GtidSet
@@ -94,7 +94,12 @@ class SourceComparison:
         """
         started = time.monotonic()
         for _ in range(MAX_SNAPSHOTS):
-            if (source := self._read_source()) is None:
+            source = self._read_source()
+            if isinstance(source, StepError):
+                log("source-not-read", reason=str(source))
+                self.result = replace(self.result, reason=str(source))
+                if isinstance(source, Temporary):
+                    continue
                 break
             if lacking := wait_for_archive(self._archive, source.gtids):
                 reason = f"The binlog archive did not reach the snapshot: it lacks {lacking}. Run check-cluster."
@@ -109,14 +114,17 @@ class SourceComparison:
             log("tables-not-compared", tables=self.result.uncompared, reason=self.result.reason)
         self.result = replace(self.result, seconds=round(time.monotonic() - started, 3))
 
-    def _read_source(self) -> SourceSnapshot | None:
+    def _read_source(self) -> SourceSnapshot | StepError:
+        """Return a new snapshot, or the source's error. Errors of the archive and of the copy are raised."""
         options, history = self._options, self._archive.history
         archived = self._archive.extent().last.known
         with self._copy.session() as connection:
             version = str(query(connection, "SELECT VERSION()")[0][0])
         try:
             addresses, credentials = self._live()
-            server = choose_server(self._backup.cluster, addresses, credentials, options.server)
+            # Table versions are valid on one server only.
+            wanted = self.result.server if self.result.snapshots else options.server
+            server = choose_server(self._backup.cluster, addresses, credentials, wanted)
             self.result = replace(self.result, server=server.pod)
             if release_of(server.version) != release_of(version):
                 raise StepError(
@@ -131,8 +139,7 @@ class SourceComparison:
                 server, credentials, self._selection, self._settled, parallel=options.parallel, limiter=limiter
             )
         except StepError as error:
-            self.result = replace(self.result, reason=str(error))
-            return None
+            return error
 
     def _compare(self, source: SourceSnapshot, connections: list[Any]) -> None:
         for connection in connections:

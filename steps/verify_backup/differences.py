@@ -129,7 +129,7 @@ def _compare_account(account: str, source: Inventory, copy: Inventory, found: Fi
 
 
 def _can_grant(copy: Inventory, grant: str, column: str) -> bool:
-    """Tell whether a grant's object exists. MySQL keeps grants on dropped objects, but does not accept new ones."""
+    """Return whether a grant's object exists. MySQL keeps grants on dropped objects, but does not accept new ones."""
     if (about := object_of_grant(grant)) is None:
         return True
     kind = re.search(r" ON (FUNCTION|PROCEDURE|LIBRARY) `", grant)

@@ -12,20 +12,27 @@ from steps.dumps import ddl_writer
 from steps.dumps.columns import as_text
 from steps.dumps.ddl_reader import Statement
 from steps.dumps.row_reader import SESSION_SQL, TableSource
-from steps.dumps.server_schema import SchemaInfo, Selection, TableInfo, read_accounts, read_enabled_events, read_schemas
+from steps.dumps.server_schema import (
+    SYSTEM_SCHEMAS,
+    SchemaInfo,
+    Selection,
+    TableInfo,
+    read_accounts,
+    read_enabled_events,
+    read_schemas,
+)
 from steps.dumps.table_definition import read_exact_definition
 from steps.mysql.connection import query, quoted
 from steps.verify_backup.accounts import parse_accounts
 from steps.verify_backup.definitions import read_collations, show_definition
 
-_VIRTUAL = (
-    "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE extra LIKE 'VIRTUAL GEN%'"
-)
+_USER_COLUMNS = f"information_schema.columns WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
+_VIRTUAL = f"SELECT table_schema, table_name, column_name FROM {_USER_COLUMNS} AND extra LIKE 'VIRTUAL GENERATED%'"
 _SECOND_PASSWORD = "SELECT user, host FROM mysql.user WHERE user_attributes->'$.additional_password' IS NOT NULL"
 _STORAGE = "SELECT name, table_id, total_row_versions FROM information_schema.innodb_tables"
 _COLUMNS = (
     "SELECT table_schema, table_name, SUM(CRC32(CONCAT_WS(',', ordinal_position, HEX(column_name), HEX(column_type))))"
-    " FROM information_schema.columns GROUP BY 1, 2"
+    f" FROM {_USER_COLUMNS} GROUP BY 1, 2"
 )
 _ENCODED = re.compile(r"@(?:[0-9a-f]{4}|..)")
 """A special character in MySQL's file name encoding, which InnoDB uses for table names."""

@@ -27,7 +27,7 @@ class ScratchRecovery:
     """Replays an archive into a scratch cluster that holds `backup`, in one or more stages.
 
     Attributes:
-        result: what has been replayed; its `transactions` is None before the first stage.
+        result: the replay so far; its `transactions` is None before the first stage.
     """
 
     def __init__(self, archive: Archive, backup: Backup, scratch: Target) -> None:

@@ -26,7 +26,7 @@ LOCK_TIMEOUT_SECONDS = 300
 
 @dataclass(frozen=True)
 class SourceSnapshot:
-    """What a server held at one GTID set.
+    """A server's definitions, accounts and checksums at one GTID set.
 
     Attributes:
         gtids: the transactions in the snapshot.

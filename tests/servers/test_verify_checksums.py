@@ -1,4 +1,4 @@
-"""Checksums of a real server tell apart rows that a weaker checksum would take for equal."""
+"""Checksums on a real server distinguish rows that a weaker checksum would treat as equal."""
 
 import pytest
 from mysql_group import MEMBER, ROOT

@@ -78,3 +78,11 @@ def test_a_stopped_archiver_a_refused_transaction_damage_and_a_gap_are_named(sho
     purge(shop.primary)
     shop.catch_up()
     assert f"gap after this backup: {lost}" in check(shop, scratch).problem
+
+
+def test_a_replay_that_leaves_out_an_account_is_incomplete_and_names_it(shop, scratch):
+    shop.commit("CREATE USER mysqlmetrics, clerk")  # the first is one of the operator's accounts
+    shop.catch_up()
+    found = check(shop, scratch)
+    assert "clerk" in found.incomplete and not found.problem
+    assert check(shop, scratch).incomplete == found.incomplete, "also when the step is retried"

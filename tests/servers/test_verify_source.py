@@ -158,9 +158,11 @@ def during_checksums(monkeypatch, action):
     monkeypatch.setattr(compare, "RateLimiter", Limiter)
 
 
-def test_under_a_write_load_the_copy_equals_a_secondary_and_the_limits_are_stated(shop):
+def test_under_a_write_load_the_copy_equals_a_secondary_and_the_limits_are_stated(shop, monkeypatch):
+    charged = []
+    monkeypatch.setattr(RateLimiter, "acquire", lambda limiter, amount: charged.append((limiter.rate, amount)))
     with shop.writing():
-        found = shop.check(server="")
+        found = shop.check(server="", rate_limit=0.01)
     result = found.comparison
     assert (found.problem, found.incomplete, result.differences, result.reason) == ("", "", (), "")
     assert result.server in (f"{shop.name}-1", f"{shop.name}-2") and (result.tables, result.accounts) == (5, 3)
@@ -168,6 +170,8 @@ def test_under_a_write_load_the_copy_equals_a_secondary_and_the_limits_are_state
     assert shop.executed() - snapshot, "the source was written to after the snapshot"
     assert result.rows == 502 + sql(shop.scratch, "SELECT COUNT(*) FROM shop.ledger")[0][0]
     assert sql(shop.scratch, "SELECT @@event_scheduler") == [("OFF",)]
+    rates, amounts = zip(*charged, strict=True)
+    assert set(rates) == {10_000} and sum(amounts) == result.bytes > 15_000 and max(amounts) < 10_000
     stated = " ".join(result.expected)
     for name in ("shop.logs", "`keyless`", "`broken`", "`later`", "`archive`", "'app'@'%'", "`shop`.`gone` TO"):
         assert name in stated
@@ -235,6 +239,7 @@ def test_ddl_during_the_checksums_is_not_blocked_and_its_tables_are_compared_in_
     assert (len(result.snapshots), result.differences, result.uncompared, result.reason) == (2, (), (), "")
 
 
+@pytest.mark.soak
 def test_a_table_that_ddl_changes_in_every_snapshot_is_named_as_not_compared(shop, monkeypatch):
     def rebuild():
         done = shop.commit("ALTER TABLE shop.orders FORCE")
@@ -246,14 +251,7 @@ def test_a_table_that_ddl_changes_in_every_snapshot_is_named_as_not_compared(sho
     assert (result.uncompared, result.differences) == (("`shop`.`orders`",), ()) and "DDL" in result.reason
 
 
-def test_the_rate_limit_is_charged_for_every_byte_that_is_read(shop, monkeypatch):
-    charged = []
-    monkeypatch.setattr(RateLimiter, "acquire", lambda limiter, amount: charged.append((limiter.rate, amount)))
-    result = shop.check(rate_limit=0.004).comparison
-    rates, amounts = zip(*charged, strict=True)
-    assert set(rates) == {4000} and sum(amounts) == result.bytes > 15_000 and max(amounts) < 4000
-
-
+@pytest.mark.soak
 def test_without_a_secondary_or_an_archiver_the_reason_is_given_and_the_archive_is_still_replayed(
     restored, monkeypatch
 ):
@@ -277,6 +275,7 @@ def test_a_gtid_set_that_is_not_a_prefix_of_the_archive_is_replayed_exactly(shop
     assert sql(shop.scratch, "SELECT id FROM shop.`a-ü`") == [(1,), (3,)]
 
 
+@pytest.mark.soak
 def test_a_server_that_lacks_archived_transactions_is_waited_for(shop, monkeypatch):
     monkeypatch.setattr(source, "CATCH_UP_SECONDS", 1)
     with session(shop.secondary.address, 3306, ROOT) as blocker:

@@ -1,0 +1,86 @@
+"""compare=source reports no difference for random tables, schemas and accounts that were recovered correctly.
+
+Each run has a new seed, which a failure prints. ``TIPHYS_SEED`` repeats its schemas.
+"""
+
+import dataclasses
+import random
+
+import pytest
+import test_backup_property as tables
+from backup_server import lone_server, test_address, versity_bucket
+from binlog_help import Archived, sql
+from mysql_group import MEMBER, REPLICATION, ROOT
+from random_schemas import RandomSchema
+from random_tables import numbered
+from test_backup_random_schemas import FOUND_BY_CHANCE, SEED, clear
+
+from steps.dumps.catalog import read_catalog
+from steps.dumps.layout import backup_prefix
+from steps.dumps.source import S3Source
+from steps.mysql.connection import query, session
+from steps.restore.load import restore_from
+from steps.restore.rows import Target
+from steps.verify_backup import checksums
+from steps.verify_backup.compare import CompareOptions
+from steps.verify_backup.replay import check_archive
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
+SETTINGS = "SET GLOBAL partial_revokes = ON, GLOBAL log_bin_trust_function_creators = ON"
+OTHER_ENGINES = (
+    "CREATE SCHEMA old",
+    "CREATE TABLE old.cache (id INT PRIMARY KEY) ENGINE=MEMORY",
+    "CREATE TABLE old.filled (id INT PRIMARY KEY) ENGINE=MyISAM ROW_FORMAT=FIXED COMMENT 'ENGINE=MyISAM'",
+    "CREATE TABLE old.counted (id INT AUTO_INCREMENT, KEY (id))",
+    "SET sql_log_bin = OFF",  # as rows from before the server joined a group
+    "INSERT INTO old.filled VALUES (7)",
+    "INSERT INTO old.counted VALUES (1), (1)",
+)
+COLLATIONS = (
+    "SELECT character_set_name, collation_name FROM information_schema.collations WHERE character_set_name <> 'binary'"
+)
+
+
+@pytest.fixture
+def source(server):
+    with session(MEMBER, 3306, ROOT, read_timeout=200) as connection:
+        query(connection, SETTINGS)
+        yield connection
+        clear(connection)
+
+
+def add_random_objects(server, connection, schema, numbers):
+    chance = random.Random(SEED + numbers[0])
+    sql(server, *(statement for each in numbers for statement in RandomSchema(chance, each).statements()))
+    drawn = tables.drawn(tuple(query(connection, COLLATIONS)))
+    query(connection, tables.LAX)
+    named = [dataclasses.replace(each, name=numbered(each.name, number)) for number, each in enumerate(drawn, 1)]
+    return len(tables.make(connection, schema, named))
+
+
+def test_random_objects_from_the_backup_and_the_archive_equal_the_source(
+    server, source, versitygw, tmp_path, monkeypatch
+):
+    print(f"TIPHYS_SEED={SEED}")
+    monkeypatch.setattr(checksums, "FIRST_ROWS", 1)  # so that even small tables have several key ranges
+    with (
+        versity_bucket(tmp_path, test_address(96, 63)) as bucket,
+        lone_server(tmp_path, test_address(96, 64)) as scratch,
+    ):
+        shop, target = Archived([server], bucket), Target(scratch.address, ROOT)
+        sql(server, *FOUND_BY_CHANCE)
+        sql(server, *OTHER_ENGINES)
+        count = add_random_objects(server, source, tables.SCHEMAS[1], range(4))
+        name = shop.back_up()
+        sql(scratch, f"DROP USER {REPLICATION.user}", "SET GLOBAL event_scheduler = OFF")
+        dump = S3Source(bucket, backup_prefix(name))
+        restore_from(dump, target, name=name, only=[], take_gtids=True, invisible_key=True)
+        sql(scratch, SETTINGS)
+        count += add_random_objects(server, source, tables.SCHEMAS[3], range(4, 8))
+        (backup,) = read_catalog(bucket).latest(shop.name, "tiphys")
+        with shop.archiving():
+            found = check_archive(bucket, backup, target, lambda: (shop.addresses, ROOT), CompareOptions(parallel=2))
+    result = found.comparison
+    print(dataclasses.replace(result, differences=()), *result.differences, sep="\n")
+    assert (found.problem, result.reason, result.differences) == ("", "", ())
+    assert result.tables > count > 50
