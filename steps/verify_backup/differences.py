@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from steps.dumps.ddl_reader import Statement
 from steps.dumps.key_ranges import KeyRange
@@ -156,10 +156,21 @@ def describe_rows(source: TableChecksums, copy: TableChecksums, copy_rows: int) 
         return ""
     key = source.table.key
     # Other keys, such as e-mail addresses or tokens, do not belong in a report.
-    if unequal and len(source.ranges) > 1 and key[0].integer:
-        bounds = dict.fromkeys(_bounds(keys, len(key)) for keys in sorted(unequal, key=lambda keys: keys.low[:1]))
-        detail += f", with {quoted(key[0].name)} {join_names(list(bounds), 5)}"
+    if key and key[0].integer:
+        bounds = dict.fromkeys(_bounds(keys, len(key)) for keys in _joined(unequal) if keys.low or keys.high)
+        detail += f", with {quoted(key[0].name)} {join_names(list(bounds), 5)}" if bounds else ""
     return detail
+
+
+def _joined(ranges: list[KeyRange]) -> list[KeyRange]:
+    """Return ranges in the order of their first column, with adjacent ones joined."""
+    joined: list[KeyRange] = []
+    for keys in sorted(ranges, key=lambda keys: keys.low[:1]):
+        if joined and joined[-1].high == keys.low:
+            joined[-1] = replace(joined[-1], high=keys.high)
+        else:
+            joined.append(keys)
+    return joined
 
 
 def _bounds(keys: KeyRange, columns: int) -> str:

@@ -5,6 +5,7 @@ Each run has a new seed, which a failure prints. ``TIPHYS_SEED`` repeats its sch
 
 import dataclasses
 import random
+import re
 
 import pytest
 import test_backup_property as tables
@@ -49,9 +50,12 @@ def source(server):
         clear(connection)
 
 
-def add_random_objects(server, connection, schema, numbers):
+def add_random_objects(server, connection, schema, numbers, utc=False):
     chance = random.Random(SEED + numbers[0])
-    sql(server, *(statement for each in numbers for statement in RandomSchema(chance, each).statements()))
+    statements = [statement for each in numbers for statement in RandomSchema(chance, each).statements()]
+    if utc:  # an applier recomputes STORED columns in its own time zone, which is a real difference
+        statements = [re.sub(r"^(SET .*time_zone = )'[^']*'", r"\1'+00:00'", each) for each in statements]
+    sql(server, *statements)
     drawn = tables.drawn(tuple(query(connection, COLLATIONS)))
     query(connection, tables.LAX)
     named = [dataclasses.replace(each, name=numbered(each.name, number)) for number, each in enumerate(drawn, 1)]
@@ -75,8 +79,8 @@ def test_random_objects_from_the_backup_and_the_archive_equal_the_source(
         sql(scratch, f"DROP USER {REPLICATION.user}", "SET GLOBAL event_scheduler = OFF")
         dump = S3Source(bucket, backup_prefix(name))
         restore_from(dump, target, name=name, only=[], take_gtids=True, invisible_key=True)
-        sql(scratch, SETTINGS)
-        count += add_random_objects(server, source, tables.SCHEMAS[3], range(4, 8))
+        sql(scratch, SETTINGS, "SET GLOBAL innodb_strict_mode = OFF")  # as in the sessions that make the schemas
+        count += add_random_objects(server, source, tables.SCHEMAS[3], range(4, 8), utc=True)
         (backup,) = read_catalog(bucket).latest(shop.name, "tiphys")
         with shop.archiving():
             found = check_archive(bucket, backup, target, lambda: (shop.addresses, ROOT), CompareOptions(parallel=2))

@@ -1,14 +1,20 @@
 """The verdict, reports and outputs of a verification with compare=source, or with an incomplete replay."""
 
 import dataclasses
+from itertools import pairwise
 from xml.etree import ElementTree
 
 import pytest
 from test_verify_verdict import ORDER, judged
 
+from steps.dumps.columns import Column
+from steps.dumps.key_ranges import KeyRange
+from steps.dumps.row_reader import TableSource
 from steps.errors import BadParameters
 from steps.schedules.start_for_clusters import annotated_parameters
 from steps.verify_backup import page
+from steps.verify_backup.checksums import Checksum, TableChecksums
+from steps.verify_backup.differences import describe_rows
 from steps.verify_backup.prepare import check_comparison
 from steps.verify_backup.record import Comparison, Difference, ReplayResult, dump_record, parse_record
 from steps.verify_backup.report import publish
@@ -96,3 +102,27 @@ def test_contradictory_parameters_are_refused(given, said):
 def test_the_annotation_turns_the_comparison_on():
     cluster = {"metadata": {"annotations": {"tiphys.dev/verify-backup": "compare=source rate-limit=20"}}}
     assert annotated_parameters(build().to_dict(), cluster) == {"compare": "source", "rate-limit": "20"}
+
+
+@pytest.mark.parametrize(
+    ("kind", "unequal", "ending"),
+    [
+        ("int", [], None),
+        ("int", [0, 2, 3], ", with `id` up to 9, from 20"),
+        ("int", [1], ", with `id` from 10 to 19"),
+        ("int", [0, 1, 2, 3], ""),
+        ("varchar", [1], ""),
+    ],
+)
+def test_differing_key_ranges_are_named_only_for_integer_keys(kind, unequal, ending):
+    key = (Column("id", kind, nullable=False, generated=False),)
+    ranges = [KeyRange(low, high, inclusive=False) for low, high in pairwise([(), (10,), (20,), (30,), ()])]
+    source, copy = (
+        TableChecksums(
+            TableSource("s", "t", key, key), [Checksum(keys, 1, at in changed, 8) for at, keys in enumerate(ranges)]
+        )
+        for changed in ([], unequal)
+    )
+    expected = "" if ending is None else f"has different values in the copy than on the source{ending}"
+    assert describe_rows(source, copy, 4) == expected
+    assert describe_rows(source, copy, 5).startswith("has 5 rows in the copy and 4 on the source")
