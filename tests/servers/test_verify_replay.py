@@ -38,10 +38,10 @@ def shop(server, bucket, scratch):
     return cluster
 
 
-def check(shop, scratch, *, live=True):
+def check(shop, scratch, *, live=True, compare=None):
     (backup,) = read_catalog(shop.bucket).latest(shop.name, "tiphys")
     addresses = shop.addresses if live else {}
-    return replay.check_archive(shop.bucket, backup, Target(scratch.address, ROOT), lambda: (addresses, ROOT))
+    return replay.check_archive(shop.bucket, backup, Target(scratch.address, ROOT), lambda: (addresses, ROOT), compare)
 
 
 def test_the_rpo_is_the_age_of_the_oldest_missing_write_before_the_replay(shop, scratch, monkeypatch):
@@ -86,3 +86,20 @@ def test_a_replay_that_leaves_out_an_account_is_incomplete_and_names_it(shop, sc
     found = check(shop, scratch)
     assert "clerk" in found.incomplete and not found.problem
     assert check(shop, scratch).incomplete == found.incomplete, "also when the step is retried"
+
+
+@pytest.mark.soak
+def test_a_stored_column_that_the_applier_recomputes_in_another_time_zone_is_a_difference(shop, scratch):
+    shop.commit(
+        "CREATE TABLE shop.sales (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
+        "SET time_zone = '+12:45'",
+        # Without the first row, the applier computes the same day as the source.
+        "INSERT INTO shop.sales (id, at) VALUES (0, NULL), (1, '2026-03-02 00:30:00')",
+    )
+    shop.catch_up()
+    found = check(shop, scratch, compare=replay.CompareOptions(parallel=1))
+    assert [sql(each, "SELECT DAY(day) FROM shop.sales WHERE id = 1") for each in (shop.primary, scratch)] == [
+        [(2,)],
+        [(1,)],
+    ]
+    assert [each.name for each in found.comparison.differences if each.kind == "table"] == ["`shop`.`sales`"]

@@ -266,24 +266,6 @@ def test_without_a_secondary_or_an_archiver_the_reason_is_given_and_the_archive_
     assert found.transactions and not found.problem
 
 
-@pytest.mark.soak
-def test_a_stored_column_that_the_applier_recomputes_in_another_time_zone_differs_from_the_primary(shop):
-    shop.commit(
-        "CREATE TABLE shop.sales (id INT PRIMARY KEY, at TIMESTAMP, day DATE AS (DATE(at)) STORED)",
-        "SET time_zone = '+12:45'",
-        "INSERT INTO shop.sales (id, at) VALUES (1, '2026-03-02 00:30:00')",
-    )
-    try:
-        found = shop.check(server="primary")
-        days = [
-            sql(each, "SELECT DAY(day) FROM shop.sales")[0][0] for each in (shop.primary, shop.secondary, shop.scratch)
-        ]
-    finally:
-        shop.commit("DROP TABLE shop.sales")
-    assert days == [2, 1, 1]
-    assert [each.name for each in found.comparison.differences] == ["`shop`.`sales`"]
-
-
 def test_a_gtid_set_that_is_not_a_prefix_of_the_archive_is_replayed_exactly(shop):
     left_out = shop.commit("INSERT INTO shop.`a-ü` VALUES (2, 0)")
     shop.commit("INSERT INTO shop.`a-ü` VALUES (3, 0)")

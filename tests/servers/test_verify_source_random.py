@@ -53,7 +53,7 @@ def source(server):
 def add_random_objects(server, connection, schema, numbers, utc=False):
     chance = random.Random(SEED + numbers[0])
     statements = [statement for each in numbers for statement in RandomSchema(chance, each).statements()]
-    if utc:  # an applier recomputes STORED columns in its own time zone, which is a real difference
+    if utc:  # an applier can recompute STORED columns in another time zone, which is a real difference
         statements = [re.sub(r"^(SET .*time_zone = )'[^']*'", r"\1'+00:00'", each) for each in statements]
     sql(server, *statements)
     drawn = tables.drawn(tuple(query(connection, COLLATIONS)))
