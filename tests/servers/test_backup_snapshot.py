@@ -78,6 +78,16 @@ def test_all_readers_see_what_the_gtid_set_says(
     assert len(differences) == 1, "each transaction adds one to the sum"
 
 
+def test_readers_keep_their_snapshot_if_the_server_default_is_read_committed(connection: Any, shop: None) -> None:
+    query(connection, "SET GLOBAL transaction_isolation = 'READ-COMMITTED'")
+    try:
+        with take_snapshot(ADDRESS, 3306, ROOT, 1, what="demo-0") as moment:
+            query(connection, "UPDATE shop.counters SET n = 7")
+            assert query(moment.readers[0], "SELECT MAX(n) FROM shop.counters") == [(0,)]
+    finally:
+        query(connection, "SET GLOBAL transaction_isolation = DEFAULT")
+
+
 def test_a_long_query_and_a_snapshot_keep_nobody_waiting(connection: Any, shop: None) -> None:
     """FLUSH TABLES lets every new statement on the table wait until the query has ended."""
     with session(ADDRESS, 3306, ROOT, read_timeout=120) as report:

@@ -9,7 +9,8 @@ metadata:
       cluster, and compares every table, view, routine, trigger, event and account with the backup. It can also run your own
       queries, from the ConfigMap `CLUSTER-verify-queries`. The report shows how long the restore took until the data was
       usable (RTO), and how old the data is (RPO). If the cluster has a binlog archive, that is replayed too, and the RPO is
-      what the archive lacks of the live cluster.
+      what the archive lacks of the live cluster. With `compare=source`, the recovered copy is also compared with a snapshot
+      of the live cluster: every table, definition and account.
 
       The cluster itself is not changed. The scratch cluster has the same settings and is always deleted at the end. The
       verdict is PASS, FAIL, INVALID or ABORTED; the report is HTML, JSON and JUnit XML.
@@ -52,6 +53,18 @@ spec:
       - name: timeout-seconds
         description: Seconds that the scratch cluster may take to start.
         value: "900"
+      - name: compare
+        description: Compare the restored data with the backup (backup), or also replay the binlog archive and compare every table, definition and account with the live cluster (source).
+        enum:
+          - backup
+          - source
+        value: backup
+      - name: compare-server
+        description: 'Server that compare=source reads: a pod''s name, primary or secondary. Empty: the secondary with the least lag, or the only server.'
+        value: ''
+      - name: rate-limit
+        description: 'Read at most this many MB of rows per second on the live cluster, for compare=source. 0: no limit.'
+        value: "0"
   entrypoint: verify-backup
   metrics:
     prometheus:
@@ -164,6 +177,9 @@ spec:
           - "--max-age={{inputs.parameters.max-age}}"
           - "--parallel={{inputs.parameters.parallel}}"
           - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--compare={{inputs.parameters.compare}}"
+          - "--compare-server={{inputs.parameters.compare-server}}"
+          - "--rate-limit={{inputs.parameters.rate-limit}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -301,6 +317,9 @@ spec:
           - name: max-age
           - name: parallel
           - name: timeout-seconds
+          - name: compare
+          - name: compare-server
+          - name: rate-limit
       outputs:
         artifacts:
           - name: order-json
@@ -1139,6 +1158,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: comparison
+            description: 'Result of compare=source: equal, different, partial, not-run or not-requested.'
+            globalName: comparison
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/comparison
+          - name: comparison-detail
+            description: What compare=source found, or why it did not run.
+            globalName: comparison-detail
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/comparison-detail
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1313,6 +1344,18 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: comparison
+            description: 'Result of compare=source: equal, different, partial, not-run or not-requested.'
+            globalName: comparison
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/comparison
+          - name: comparison-detail
+            description: What compare=source found, or why it did not run.
+            globalName: comparison-detail
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/comparison-detail
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1426,6 +1469,12 @@ spec:
                   value: '{{workflow.parameters.parallel}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: compare
+                  value: '{{workflow.parameters.compare}}'
+                - name: compare-server
+                  value: '{{workflow.parameters.compare-server}}'
+                - name: rate-limit
+                  value: '{{workflow.parameters.rate-limit}}'
             template: verify-prepare
         - - name: verify-objects
             arguments:

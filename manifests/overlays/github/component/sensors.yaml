@@ -363,6 +363,9 @@ spec:
             {name="max-age", kind="text", may_be_empty=true, alphabet="0-9smhd", first="0-9", last="smhd", form="duration", longest=12, pattern="[0-9][0-9smhd]*[smhd], at most 12 characters"},
             {name="parallel", kind="integer", least=1, most=32},
             {name="timeout-seconds", kind="integer", least=30, most=7200},
+            {name="compare", kind="enum", allowed={"backup", "source"}},
+            {name="compare-server", kind="text", may_be_empty=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="[a-z0-9][a-z0-9.-]*[a-z0-9], at most 63 characters"},
+            {name="rate-limit", kind="number", least=0},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -370,7 +373,7 @@ spec:
       transform:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["mode"]="choice", ["servers"]="number", ["queries"]="", ["query-seconds"]="seconds", ["max-rto"]="duration", ["max-age"]="duration", ["parallel"]="number", ["timeout-seconds"]="seconds"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["mode"]="choice", ["servers"]="number", ["queries"]="", ["query-seconds"]="seconds", ["max-rto"]="duration", ["max-age"]="duration", ["parallel"]="number", ["timeout-seconds"]="seconds", ["compare"]="choice", ["compare-server"]="", ["rate-limit"]="number"})
   template:
     container:
       env:
@@ -2261,7 +2264,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: github
                 data:
-                  defaults: '{"mode": "full", "servers": "1", "queries": "", "query-seconds": "60", "max-rto": "", "max-age": "", "parallel": "4", "timeout-seconds": "900"}'
+                  defaults: '{"mode": "full", "servers": "1", "queries": "", "query-seconds": "60", "max-rto": "", "max-age": "", "parallel": "4", "timeout-seconds": "900", "compare": "backup", "compare-server": "", "rate-limit": "0"}'
                   template: verify-backup
       rateLimit:
         requestsPerUnit: 5
@@ -2324,6 +2327,21 @@ spec:
                 dataKey: body.timeout-seconds
                 dependencyName: verify-backup
                 value: "900"
+            - dest: spec.arguments.parameters.10.value
+              src:
+                dataKey: body.compare
+                dependencyName: verify-backup
+                value: backup
+            - dest: spec.arguments.parameters.11.value
+              src:
+                dataKey: body.compare-server
+                dependencyName: verify-backup
+                value: ''
+            - dest: spec.arguments.parameters.12.value
+              src:
+                dataKey: body.rate-limit
+                dependencyName: verify-backup
+                value: "0"
             - dest: metadata.name
               src:
                 dataKey: run
@@ -2349,5 +2367,8 @@ spec:
                     - name: max-age
                     - name: parallel
                     - name: timeout-seconds
+                    - name: compare
+                    - name: compare-server
+                    - name: rate-limit
                 workflowTemplateRef:
                   name: verify-backup
