@@ -39,12 +39,6 @@ def relaxed_values(target: Target) -> dict[str, str]:
     return {"log_bin_trust_function_creators": "ON", "innodb_strict_mode": strict_mode}
 
 
-def replay_on_scratch(target: Target, replay: Callable[[], T]) -> T:
-    """Call `replay` with relaxed settings on a cluster that will be deleted, so that nothing is put back."""
-    temporary_settings.persist(target, relaxed_values(target))
-    return with_partial_revokes(target, replay)
-
-
 def replay_relaxed(connection: Any, target: Target, state: RecoveryState, replay: Callable[[], T]) -> T:
     """Call `replay` with relaxed settings, which `state` records. If it fails for good, they are put back at once."""
     relaxed = relaxed_values(target)
