@@ -33,6 +33,11 @@ ROLLING_BACK, ROLLED_BACK = "retreat", "undone"
 
 ENDED_PHASES = ("done", ROLLED_BACK)
 
+STAGING_PHASES = ("staging-tables", "staging-rows", "staging-indexes", "staging-objects")
+SWAP, SWAPPED, DISCARDING = "swap", "swapped", "discarding"
+REPLACE_PHASES = (*STAGING_PHASES, SWAP, SWAPPED, DISCARDING)
+"""Phases of a restore that loads into staging schemas. Its live tables are always complete, either old or new."""
+
 DAMAGED = "damaged"
 """Phase of a restore in which rows were committed that later turned out to be wrong."""
 
@@ -83,7 +88,7 @@ class Restore:
         scope: what it loads.
         invisible_key: whether tables without a key get one.
         accounts: that were missing at the start, None where accounts were not looked at yet.
-        phase: one of PHASES, or DAMAGED.
+        phase: one of the phases above.
         workflow: that began it.
         gtids: "wanted" where the cluster is to take over the backup's GTIDs, else what came of it.
         failure: why it is being undone.
@@ -171,6 +176,17 @@ def find_resumable(
     for other in found:
         if other.phase in ENDED_PHASES or not other.scope.overlaps(wanted):
             continue
+        if other.phase in REPLACE_PHASES:
+            swapped = is_swapped(other, there)
+            same = other in mine and other.invisible_key == invisible_key
+            if same and (swapped or (replace and other.phase != DISCARDING)):
+                return other
+            if swapped:
+                raise Refused(
+                    f"A restore of {other.backup} has replaced {other.scope} but is not finished. Nothing was changed. "
+                    "Run that restore again first, with the same parameters."
+                )
+            continue  # It has replaced nothing, so a new restore can discard it.
         left = other.scope.conflicts(there)
         if other.phase == ROLLING_BACK and other in mine:
             return other
@@ -178,6 +194,7 @@ def find_resumable(
         if not left and other.phase not in ("aside", ROLLING_BACK):
             continue
         drop = f"drop {', '.join(left)} and run the restore again" if left else "run it again"
+        drop += ". Dropping loses whatever clients have written there; rename the tables to keep it" if left else ""
         if other.phase == DAMAGED:
             raise Refused(f"The restore of {other.backup} that began here loaded damaged rows: {drop}.")
         if other not in mine or other.invisible_key != invisible_key:
@@ -189,8 +206,8 @@ def find_resumable(
     if conflicts and not replace:
         raise Refused(
             f"The cluster has {', '.join(conflicts[:20])} already: nothing was changed. Restore into an empty "
-            "cluster, name other schemas or tables (schemas=a,b tables=c.d), or set replace=true, which moves what is "
-            "there aside first."
+            "cluster, name other schemas or tables (schemas=a,b tables=c.d), or set replace=true, which keeps the old "
+            "tables in another schema."
         )
     return None
 
@@ -205,6 +222,7 @@ def begin_restore(
     gtids: str = "",
     aside: Iterable[Sequence[str]] = (),
     restore_id: str = "",
+    staged: bool = False,
 ) -> Restore:
     """Note a new restore, its chunks and what it moves aside, before anything else is changed.
 
@@ -217,9 +235,10 @@ def begin_restore(
         gtids: "wanted" where the cluster takes over the backup's GTIDs.
         aside: kind, schema, name, away and back of each thing that is in the way (`load_aside.Move`).
         restore_id: made up here where empty.
+        staged: whether it loads into staging schemas.
     """
     create_tables(connection)
-    moves = [tuple(move) for move in aside]
+    moves = list(aside)
     made = Restore(
         restore_id or uuid.uuid4().hex,
         plan.place,
@@ -227,7 +246,7 @@ def begin_restore(
         plan.scope,
         invisible_key,
         accounts,
-        PHASES[0 if moves else 1],
+        STAGING_PHASES[0] if staged else PHASES[0 if moves else 1],
         workflow,
         gtids,
     )
@@ -263,13 +282,7 @@ def begin_restore(
             switched[0] if switched else None,
         ],
     )
-    for number, move in enumerate(moves):
-        query(
-            connection,
-            f"INSERT INTO {SCHEMA}.restore_aside (restore_id, number, kind, schema_name, name, away, back)"
-            " VALUES (%s, %s, %s, %s, %s, %s, %s)",
-            [made.id, number, *move],
-        )
+    add_moves(connection, made, moves)
     files = [chunk.file for chunk in plan.chunks]
     for start in range(0, len(files), 1000):
         part = files[start : start + 1000]
@@ -278,6 +291,28 @@ def begin_restore(
         query(connection, f"INSERT INTO {SCHEMA}.restore_chunks (restore_id, file) VALUES {values}", parameters)
     query(connection, "COMMIT")
     return made
+
+
+def add_moves(connection: Any, restore: Restore, moves: Iterable[Sequence[str]]) -> None:
+    """Append rows to a restore's record of replaced objects."""
+    last = f"SELECT COALESCE(MAX(number), -1) FROM {SCHEMA}.restore_aside WHERE restore_id = %s"
+    for number, move in enumerate(moves, query(connection, last, [restore.id])[0][0] + 1):
+        query(
+            connection,
+            f"INSERT INTO {SCHEMA}.restore_aside (restore_id, number, kind, schema_name, name, away, back)"
+            " VALUES (%s, %s, %s, %s, %s, %s, %s)",
+            [restore.id, number, *move],
+        )
+
+
+def swap_markers(restore: Restore) -> tuple[tuple[str, str], tuple[str, str]]:
+    """Return both names of an empty table that the swap renames too, which records the swap atomically."""
+    return (SCHEMA, f"tiphys_{restore.id[:8]}_pending"), (SCHEMA, f"tiphys_{restore.id[:8]}_swapped")
+
+
+def is_swapped(restore: Restore, there: ExistingObjects) -> bool:
+    """Return whether an unfinished restore has replaced the live tables."""
+    return restore.phase == SWAPPED or swap_markers(restore)[1] in there.tables
 
 
 def create_tables(connection: Any) -> None:

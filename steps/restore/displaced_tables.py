@@ -1,4 +1,4 @@
-"""Moving aside what a restore replaces, and the way back.
+"""Records what a restore replaces. `displace` and `rollback` serve restores that an earlier release began.
 
 Tables are renamed into a schema of their own (``shop`` into ``shop__before_1a2b3c4d``), all of them in one atomic
 statement, so their rows are never copied and never at risk. What MySQL cannot move to another schema is dropped, and
@@ -12,7 +12,8 @@ from __future__ import annotations
 import itertools
 import json
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -40,9 +41,9 @@ class Move(NamedTuple):
 
     Attributes:
         kind: schema, event, trigger, key, place-holder (of a view that another may use), view, function, procedure,
-            library, grant (of a routine or library) or table.
+            library, grant (of a routine or library), table, check, or rows (see `old_rows`).
         schema: where it is.
-        name: of it; of a key, its table and its name as JSON; of a grant, the routine's kind, its name and the
+        name: of it; of a key or check, its table and its name as JSON; of a grant, the routine's kind, its name and the
             account's two parts as JSON; of a schema, where its tables go.
         away: SQL that moves or drops it; empty for tables, which go all at once.
         back: SQL that brings it back, in the form of a dump's files.
@@ -98,19 +99,21 @@ def plan_moves(connection: Any, scope: Scope, there: ExistingObjects, restore_id
     views = sorted(moved & {(str(s), str(t)) for s, t in query(connection, sql)})
     tables = sorted(moved - set(views))
     keys = _foreign_keys(connection, set(tables))
-    header = ddl_writer.Header("", str(query(connection, "SELECT VERSION()")[0][0]))
+    header = _header(connection)
     made: list[Move] = []
     for schema in sorted({*whole, *(schema for schema, _ in moved)}):
         shown = str(query(connection, f"SHOW CREATE DATABASE {quoted(schema)}")[0][1])
         place = displaced_schema_name(schema, restore_id, [move.name for move in made])
         made.append(Move("schema", schema, place, "", shown))
     for schema in whole:
-        made += _stored_programs(connection, header, schema)
+        made += stored_programs(connection, schema) + _grants(connection, schema)
     made += _triggers(connection, header, set(tables))
     made += keys
     for schema, name in views:
-        before = ddl_writer.view_placeholder(connection, header, schema, name)
-        made.append(Move("place-holder", schema, name, "", before))
+        # A view over a dropped table has no columns. That is often the reason for the restore.
+        with suppress(StepError):
+            before = ddl_writer.view_placeholder(connection, header, schema, name)
+            made.append(Move("place-holder", schema, name, "", before))
         back = ddl_writer.view(connection, header, schema, name)
         made.append(Move("view", schema, name, f"DROP VIEW {quoted(schema)}.{quoted(name)}", back))
     made += [Move("table", schema, name, "", "") for schema, name in tables]
@@ -144,8 +147,13 @@ def _foreign_keys(connection: Any, moved: set[tuple[str, str]]) -> list[Move]:
     return made
 
 
-def _stored_programs(connection: Any, header: ddl_writer.Header, schema: str) -> list[Move]:
+def _header(connection: Any) -> ddl_writer.Header:
+    return ddl_writer.Header("", str(query(connection, "SELECT VERSION()")[0][0]))
+
+
+def stored_programs(connection: Any, schema: str) -> list[Move]:
     """Return a schema's events, routines and libraries."""
+    header = _header(connection)
     events = query(connection, "SELECT event_name FROM information_schema.events WHERE event_schema = %s", [schema])
     routines = query(
         connection,
@@ -160,7 +168,7 @@ def _stored_programs(connection: Any, header: ddl_writer.Header, schema: str) ->
         names: dict[str, Any] = {"libraries" if kind == "library" else f"{kind}s": [name]}
         back = ddl_writer.schema(connection, header, schema, **names)
         made.append(Move(kind, schema, name, f"DROP {kind.upper()} {quoted(schema)}.{quoted(name)}", back))
-    return made + _grants(connection, schema)
+    return made
 
 
 def _grants(connection: Any, schema: str) -> list[Move]:
@@ -212,6 +220,14 @@ def read_displaced(connection: Any, restore: Restore) -> DisplacedTables:
     return DisplacedTables(tuple(Move(*(str(value) for value in row)) for row in rows))
 
 
+def save_moves(connection: Any, restore: Restore, moves: Iterable[Move]) -> None:
+    """Overwrite a restore's record of replaced objects."""
+    query(connection, "START TRANSACTION")
+    query(connection, f"DELETE FROM {SCHEMA}.restore_aside WHERE restore_id = %s", [restore.id])
+    restore_state.add_moves(connection, restore, moves)
+    query(connection, "COMMIT")
+
+
 _EXISTS_SQL = {
     "event": "SELECT 1 FROM information_schema.events WHERE event_schema = %s AND event_name = %s",
     "trigger": "SELECT 1 FROM information_schema.triggers WHERE trigger_schema = %s AND trigger_name = %s",
@@ -244,7 +260,7 @@ def displace(target: Target, restore: Restore, plan: RestorePlan) -> None:
         aside = read_displaced(connection, restore)
         for move in aside.moves:
             if move.kind == "schema":
-                query(connection, _with_name(move.back, "CREATE DATABASE IF NOT EXISTS", move.name))
+                query(connection, with_schema_name(move.back, "CREATE DATABASE IF NOT EXISTS", move.name))
             elif move.away and _exists(connection, move):
                 query(connection, move.away)
         tables = [move for move in aside.of("table") if _exists(connection, move)]
@@ -255,11 +271,11 @@ def displace(target: Target, restore: Restore, plan: RestorePlan) -> None:
             if not schema.partial and schema.name in aside.schemas:
                 for statement in statements(schema.ddl):
                     if _CREATE.match(statement.sql):
-                        query(connection, _with_name(statement.sql, "ALTER DATABASE", schema.name))
+                        query(connection, with_schema_name(statement.sql, "ALTER DATABASE", schema.name))
     log("tables-displaced", tables=len(tables), schemas=aside.schemas)
 
 
-def _with_name(created: str, begin: str, name: str) -> str:
+def with_schema_name(created: str, begin: str, name: str) -> str:
     """Return a CREATE DATABASE statement with another beginning and another name."""
     head = _CREATE.match(created)
     found = _NAME.match(created, head.end()) if head else None

@@ -5,10 +5,8 @@ from __future__ import annotations
 import re
 import time
 import uuid
-from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Sequence
 from dataclasses import dataclass
-from dataclasses import replace as replaced
 from typing import Any
 
 from steps.declare import parameter
@@ -20,18 +18,18 @@ from steps.dumps.scope import ExistingObjects, read_existing_objects
 from steps.dumps.source import Source
 from steps.errors import Refused, StepError, Temporary
 from steps.log import log
-from steps.mysql.connection import query, quoted
+from steps.mysql.connection import query
 from steps.restore import displaced_tables
 from steps.restore import gtids as load_gtids
-from steps.restore import indexes as load_indexes
 from steps.restore import objects as load_objects
 from steps.restore.grants import grant_privileges
-from steps.restore.histograms import create_histograms
-from steps.restore.indexes import DeferredIndexes
 from steps.restore.load_statements import load_statement
-from steps.restore.missing import NOT_VITAL, MissingObjects, describe_missing, read_missing, without_missing_tables
-from steps.restore.rows import Target, load_rows
-from steps.restore.unlogged import unlogged_load
+from steps.restore.load_tables import count_rows as count_rows  # noqa: PLC0414 - released under this name
+from steps.restore.load_tables import join_names, load_tables, refuse_incomplete
+from steps.restore.missing import MissingObjects, describe_missing, read_missing
+from steps.restore.old_rows import describe_old_rows
+from steps.restore.replace import discard, replace_tables
+from steps.restore.rows import Target
 
 LOCK_SECONDS = 20
 """How long to wait for a restore that was killed: the server ends its session once it notices."""
@@ -72,6 +70,11 @@ class RestoreOutputs:
         is_global=True,
         default="",
     )
+    old_rows: str = parameter(
+        "Replaced tables with rows that the restored ones lack or have with other values, separated by semicolons.",
+        is_global=True,
+        default="",
+    )
 
 
 def restore_from(
@@ -97,7 +100,7 @@ def restore_from(
         name: of the backup.
         only: schemas to restore; all where this and `tables` are empty.
         tables: single tables to restore, as schema and table.
-        replace: move aside what is there, instead of refusing.
+        replace: load into staging schemas and swap, instead of refusing tables that exist.
         must_be_empty: refuse a cluster that has any other schema.
         take_gtids: make a new cluster count the backup's transactions as its own.
         invisible_key: give tables without a key an invisible one.
@@ -128,14 +131,21 @@ def restore_from(
         check_server(connection, plan)
         if not query(connection, "SELECT GET_LOCK(%s, %s)", [LOCK, LOCK_SECONDS])[0][0]:
             raise Temporary("Another restore works on this cluster now: let it end, then run this one again.")
-        state = _begin(connection, plan, options)
+        state = _begin(connection, target, plan, options)
         if state.phase != "done":
-            _run_or_roll_back(connection, source, target, plan, state, options)
+            if state.phase in restore_state.REPLACE_PHASES:
+                replace_tables(connection, source, target, plan, state, parallel, accept_missing)
+            else:
+                _run_or_roll_back(connection, source, target, plan, state, options)
+            if state.gtids == "wanted":
+                taken = load_gtids.take_over(target, plan.instance.gtid_executed)
+                restore_state.save_value(connection, state, "gtids", taken)
+            restore_state.enter_phase(connection, state, "done")
         rows = sum(restore_state.loaded_rows(connection, state).values())
         seconds = next(each.seconds for each in restore_state.read_restores(connection) if each.id == state.id)
-        aside = displaced_tables.read_displaced(connection, state).schemas
+        aside = displaced_tables.read_displaced(connection, state)
         missing = read_missing(connection, state.id)
-    places = ",".join(aside.values())
+    places = ",".join(aside.schemas.values())
     log("restore-finished", backup=name, rows=rows, seconds=round(seconds, 3), gtids=state.gtids, old_tables_in=places)
     checked = "sha256" if MANIFEST in source.files() else "lengths"
     seconds = round(seconds, 3)
@@ -151,6 +161,7 @@ def restore_from(
         checked,
         verdict,
         describe_missing(missing),
+        old_rows=describe_old_rows(aside),
     )
 
 
@@ -179,13 +190,9 @@ def check_tables(tables: list[TablePlan], invisible_key: bool) -> None:
     keyless = [table.name for table in tables if not table.shape.has_key and table.data_bytes > 0]
     if keyless and not invisible_key:
         raise Refused(
-            f"A group refuses rows of tables without a primary key (error 3098): {_join(keyless)}. Nothing was "
+            f"A group refuses rows of tables without a primary key (error 3098): {join_names(keyless)}. Nothing was "
             "changed. Set invisible-key=true to give them an invisible one, or restore other schemas (schemas=a,b)."
         )
-
-
-def _join(names: list[str], most: int = 20) -> str:
-    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
 
 
 def check_server(connection: Any, plan: RestorePlan) -> None:
@@ -232,12 +239,12 @@ def check_empty(connection: Any, plan: RestorePlan, invisible_key: bool) -> None
 def _refuse_other_schemas(there: ExistingObjects) -> None:
     if others := sorted(there.schemas - set(NEVER_RESTORED)):
         raise Refused(
-            f"create=true is for a new cluster, and this one has {_join(others)} already: nothing was restored. "
+            f"create=true is for a new cluster, and this one has {join_names(others)} already: nothing was restored. "
             "Leave create away to restore into it, or name another cluster."
         )
 
 
-def _begin(connection: Any, plan: RestorePlan, options: RestoreOptions) -> Restore:
+def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreOptions) -> Restore:
     """Go on with a restore that was begun before, or note a new one."""
     there = read_existing_objects(connection)
     found = restore_state.read_restores(connection)
@@ -251,6 +258,10 @@ def _begin(connection: Any, plan: RestorePlan, options: RestoreOptions) -> Resto
         return begun
     if options.must_be_empty:
         _refuse_other_schemas(there)
+    for other in found:
+        if other.phase in restore_state.REPLACE_PHASES and other.scope.overlaps(plan.scope):
+            discard(connection, target, other)
+            there = read_existing_objects(connection)
     others = there.schemas - set(NEVER_RESTORED)
     new = plan.whole and not others
     restore_id = uuid.uuid4().hex
@@ -268,13 +279,17 @@ def _begin(connection: Any, plan: RestorePlan, options: RestoreOptions) -> Resto
         gtids=("wanted" if options.take_gtids else "not-asked") if new else "not-new",
         aside=displaced_tables.plan_moves(connection, plan.scope, there, restore_id),
         restore_id=restore_id,
+        staged=options.replace and not options.must_be_empty and bool(plan.schemas),
     )
 
 
 def _run_or_roll_back(
     connection: Any, source: Source, target: Target, plan: RestorePlan, state: Restore, options: RestoreOptions
 ) -> None:
-    """Do the work; where it fails for good and something was moved aside, put that back if nothing can be lost by it.
+    """Load into the live schemas.
+
+    Earlier releases moved replaced tables aside before the load. If such a restore is resumed and fails for good, they
+    are put back, provided that no client's rows are lost by it.
 
     Raises:
         StepError: as the work does; its message then also tells what became of the old tables.
@@ -312,73 +327,16 @@ def _run_phases(
 
     The dump's SQL runs in sessions of its own: it may leave them with any character set, mode or time zone.
     """
-    accounts, parallel = state.accounts or [], options.parallel
-    indexes, missing = DeferredIndexes(plan), MissingObjects(connection, state)
+    missing = MissingObjects(connection, state)
     if state.phase == "aside":
         displaced_tables.displace(target, state, plan)
         restore_state.enter_phase(connection, state, "tables")
-    if state.phase == "tables":
-        with target.session() as worker:
-            load_objects.create_tables(worker, plan, indexes, missing, invisible_key=state.invisible_key)
-            load_objects.create_accounts(worker, plan, accounts, missing)
-        restore_state.enter_phase(connection, state, "rows")
-    plan = without_missing_tables(plan, read_missing(connection, state.id))
-    if state.phase == "rows":
-        with restore_state.local_infile(connection, state), unlogged_load(connection, target.is_alone) as is_alone:
-            load_rows(replaced(target, is_alone=is_alone), source, plan, state, missing, parallel=parallel)
-        refused = {each.name for each in read_missing(connection, state.id) if each.kind == "rows"}
-        whole = [table for table in plan.tables if table.name not in refused]
-        count_rows(target, whole, restore_state.loaded_rows(connection, state), parallel)
-        restore_state.enter_phase(connection, state, "indexes")
-    if state.phase == "indexes":
-        load_indexes.add_indexes(target, plan, indexes, missing, parallel)
-        create_histograms(target, plan, missing, parallel)
-        restore_state.enter_phase(connection, state, "objects")
+    plan = load_tables(connection, source, target, plan, state, missing, options.parallel, restore_state.PHASES[1:5])
     for make in (load_objects.create_objects, load_objects.create_events):
         with target.session() as worker:
             make(worker, plan, missing)
-    grant_privileges(target, plan, accounts, missing)
+    grant_privileges(target, plan, state.accounts or [], missing)
     with target.session() as worker:
         displaced_tables.restore_grants(worker, displaced_tables.read_displaced(connection, state))
-    if (
-        not options.accept_missing
-        and (lost := [each for each in read_missing(connection, state.id) if each.kind not in NOT_VITAL])
-        and displaced_tables.read_displaced(connection, state).schemas
-    ):
-        details = "; ".join(f"{each}: {each.reason}" for each in lost[:20])
-        raise StepError(f"The server does not take everything, and something else was there before ({details}).")
-    if state.gtids == "wanted":
-        taken = load_gtids.take_over(target, plan.instance.gtid_executed)
-        restore_state.save_value(connection, state, "gtids", taken)
-    restore_state.enter_phase(connection, state, "done")
-
-
-def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:
-    """Count the tables' rows, and compare with what was loaded and what the backup says.
-
-    Raises:
-        StepError: they differ somewhere.
-    """
-    brought = {table.name: sum(loaded[chunk.file] for chunk in table.chunks) for table in tables}
-    # The largest first, dealt out in turns: a connection for each table would cost more than the count of a small one.
-    largest = sorted(tables, key=lambda table: brought[table.name], reverse=True)
-
-    def count(part: Sequence[TablePlan]) -> list[str]:
-        found = []
-        with target.session() as connection:
-            for table in part:
-                sql = f"SELECT COUNT(*) FROM {quoted(table.meta.schema)}.{quoted(table.meta.table)}"
-                there, came = int(query(connection, sql)[0][0]), brought[table.name]
-                if there != came or table.rows not in (None, there):
-                    found.append(f"{table.name} has {there} ({came} were loaded, the backup says {table.rows})")
-        return found
-
-    with ThreadPoolExecutor(parallel) as pool:
-        parts = [largest[first::parallel] for first in range(min(parallel, len(largest)))]
-        wrong = [said for found in pool.map(count, parts) for said in found]
-    if wrong:
-        raise StepError(
-            f"Rows are missing or too many: {_join(wrong)}. The restore is not whole, and its state says so: drop "
-            "the schemas and run it again, or take another backup."
-        )
-    log("rows-counted", tables=len(tables))
+    if not options.accept_missing and displaced_tables.read_displaced(connection, state).schemas:
+        refuse_incomplete(connection, state)

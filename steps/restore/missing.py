@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -56,14 +56,19 @@ class MissingObjects:
     Args:
         connection: to the primary, of which nobody else makes use meanwhile; threads may share the collection.
         restore: whose they are.
+        live_names: the live schema of each staging schema, which is recorded in its place.
     """
 
-    def __init__(self, connection: Any, restore: Restore) -> None:
+    def __init__(self, connection: Any, restore: Restore, live_names: Mapping[str, str] | None = None) -> None:
         self._connection, self._restore, self._lock = connection, restore, threading.Lock()
+        self._live_names = live_names or {}
         query(connection, _TABLE)
 
     def add(self, kind: str, name: str, reason: str) -> None:
         """Note one, and go on."""
+        for staging in sorted(self._live_names, key=len, reverse=True):
+            name = name.replace(staging, self._live_names[staging])
+            reason = reason.replace(staging, self._live_names[staging])
         log("object-not-restored", kind=kind, name=name, reason=reason)
         row = [self._restore.id, kind, name[:500], reason[:10_000]]
         with self._lock:

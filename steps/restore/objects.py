@@ -18,6 +18,9 @@ from steps.restore.indexes import DeferredIndexes
 from steps.restore.missing import MissingObjects
 from steps.restore.rows import SQL_MODE
 
+VIEW_SQL_MODE = f"{SQL_MODE},STRICT_TRANS_TABLES"
+"""Which columns of a view count as nullable depends on strict mode. A view does not record it; it is the default."""
+
 _CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
 _NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
 _SYSTEM_ACCOUNTS = ("mysql.", "mysql_innodb_cluster_", "mysql_router")
@@ -68,7 +71,7 @@ def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) 
         query(connection, f"USE {quoted(schema.name)}")
         kept = (s for s in statements(schema.ddl) if s.kind not in ("library", "event"))
         run_statements(connection, f"routines of {schema.name}", kept, missing)
-    _create_views(connection, plan, missing)
+    create_views(connection, plan, missing)
     for schema in plan.schemas:
         query(connection, f"USE {quoted(schema.name)}")
         for table in schema.tables:
@@ -79,15 +82,16 @@ def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) 
             run_statements(connection, f"triggers of {table.name}", todo, missing)
 
 
-def _create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+    """Create the plan's views. Each is dropped first, and is a placeholder for a moment."""
+
     def create(home: str, view: ViewPlan, sql: str, noted: MissingObjects | None) -> None:
         query(connection, f"USE {quoted(home)}")
         if not run_statements(connection, f"view {view.name}", statements(sql), noted, ("view", view.name)):
             # A place-holder that stayed would pass for the view.
             query(connection, f"DROP VIEW IF EXISTS {quoted(view.name.removeprefix(f'{home}.'))}")
 
-    # Which columns of a view count as nullable depends on strict mode. A view does not record it; it is the default.
-    query(connection, f"SET SESSION sql_mode = '{SQL_MODE},STRICT_TRANS_TABLES'")
+    query(connection, f"SET SESSION sql_mode = '{VIEW_SQL_MODE}'")
     views, refused = dependents_first(plan.schemas), []
     # A view may use another one, of any schema: place-holders first.
     for home, view in views:
@@ -160,6 +164,16 @@ def create_accounts(connection: Any, plan: RestorePlan, accounts: list[str], mis
     run_statements(connection, "accounts", kept, missing, secret=True)
 
 
+def drop_unused_accounts(connection: Any, accounts: list[str]) -> None:
+    """Drop the accounts of a discarded restore that have no privileges yet. The next restore would grant them none."""
+    for account in accounts:
+        who = _parse_account(account)
+        if query(connection, "SELECT 1 FROM mysql.user WHERE user = %s AND host = %s", who):
+            grants = query(connection, "SHOW GRANTS FOR %s@%s", who)
+            if all(str(row[0]).startswith("GRANT USAGE ON *.* ") for row in grants):
+                query(connection, "DROP USER %s@%s", who)
+
+
 def run_statements(
     connection: Any,
     what: str,
@@ -200,8 +214,8 @@ def run_statements(
                 continue
             head = statement.name or " ".join(statement.sql.split())[:80]
             raise StepError(
-                f"The dump's SQL for {what} failed at {head}: {detail}. Its rows are loaded as far as the log says; "
-                "repair what it needs on the cluster and run the restore again: it goes on here."
+                f"The dump's SQL for {what} failed at {head}: {detail}. Correct the cause on the cluster and run the "
+                "restore again."
             ) from (None if secret else error)
     return taken
 

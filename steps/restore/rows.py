@@ -112,8 +112,10 @@ def load_rows(
     """
     with target.session() as connection:
         plan = with_known_time_zones(connection, plan, missing)
-    statements = {(t.meta.schema, t.meta.table): load_statements_for(t) for t in plan.tables}
-    zones = {(t.meta.schema, t.meta.table): t.meta.time_zone or UTC for t in plan.tables}
+    # A chunk names its table in the backup. The statement may load it into a staging schema.
+    filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
+    statements = {name: load_statements_for(table) for name, table in filled.items()}
+    zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
     with target.session() as connection:
         left = restore_state.unfinished_chunks(connection, restore)
         group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
@@ -165,7 +167,10 @@ def _mark_damaged(target: Target, restore: Restore, chunk: ChunkFile) -> None:
     """Note that rows of a damaged chunk are committed, if any are: they must never pass for whole."""
     with target.session() as connection:
         if restore_state.unfinished_chunks(connection, restore).get(chunk.file):
-            restore_state.enter_phase(connection, restore, restore_state.DAMAGED)
+            staged = restore.phase in restore_state.REPLACE_PHASES
+            restore_state.enter_phase(
+                connection, restore, restore_state.DISCARDING if staged else restore_state.DAMAGED
+            )
 
 
 class _SharedProgress:

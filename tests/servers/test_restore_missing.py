@@ -321,7 +321,7 @@ def test_what_was_there_stays_where_its_successor_is_not_whole(connection: Any, 
     source = edited(whole, tmp_path, "shop@all_orders.sql", "`id` AS `id`", "no_such_function() AS `id`")
     for statement in (*made, "INSERT INTO shop.orders VALUES (5)"):
         query(connection, statement)
-    with pytest.raises(StepError, match=r"view shop.all_orders.*no_such_function.*back where it was"):
+    with pytest.raises(StepError, match=r"view shop.all_orders.*no_such_function.*Nothing was replaced"):
         restored(source, replace=True)
     assert query(connection, "SELECT id FROM shop.all_orders") == [(5,)]
     done = restored(source, replace=True, accept_missing=True)

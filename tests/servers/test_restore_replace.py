@@ -1,8 +1,9 @@
-"""Single tables and replacing what is there, on a real group of one: the old is aside, and comes back on failure."""
+"""Single tables and replacing what is there, on a real group of one: the old is aside, or stays on failure."""
 
 from __future__ import annotations
 
 import shutil
+import uuid
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ from soak import soak_but
 from test_restore_server import SUMS, VECTOR, Killed, flip, with_library, with_manifest
 
 from steps.dumps import restore_state
+from steps.dumps.metadata import read_plan
 from steps.dumps.scope import Scope, read_existing_objects
 from steps.dumps.source import FolderSource
 from steps.errors import BadParameters, Refused, StepError
@@ -100,6 +102,14 @@ def lived_in(connection: Any) -> dict[str, Any]:
     return everything(connection)
 
 
+def begun_in_place(connection: Any, folder: Path = VECTOR) -> None:
+    """Record the start of a restore of shop as releases did that moved the old tables aside before the load."""
+    plan = read_plan(FolderSource(folder), ["shop"])
+    restore_id = uuid.uuid4().hex
+    moves = displaced_tables.plan_moves(connection, plan.scope, read_existing_objects(connection), restore_id)
+    restore_state.begin_restore(connection, plan, "", False, [], gtids="not-new", aside=moves, restore_id=restore_id)
+
+
 def old_schema(connection: Any) -> str:
     return next(each for each in names(connection, "SHOW DATABASES") if each.startswith("shop__before_"))
 
@@ -180,9 +190,9 @@ def damaged(dump: Path) -> Path:
 
 
 @pytest.mark.parametrize("options", [{"only": ["shop"]}, {"tables": [ORDERS, CODE]}], ids=["schema", "tables"])
-def test_a_restore_that_fails_puts_everything_back(connection: Any, dump: Path, options: dict[str, Any]) -> None:
+def test_a_restore_that_fails_changes_nothing(connection: Any, dump: Path, options: dict[str, Any]) -> None:
     before = lived_in(connection)
-    with pytest.raises(DamagedChunk, match=r"shop@orders@@0.*What had been moved aside is back where it was"):
+    with pytest.raises(DamagedChunk, match=r"shop@orders@@0.*Nothing was replaced"):
         restore(damaged(dump), replace=True, **options)
     assert everything(connection) == before
     assert not [name for name in names(connection, "SHOW DATABASES") if "__before_" in name]
@@ -195,6 +205,7 @@ def test_what_people_wrote_meanwhile_is_not_dropped(
     connection: Any, dump: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lived_in(connection)
+    begun_in_place(connection)
     load = load_rows.load_chunk
 
     def slow(*arguments: Any) -> None:
@@ -214,6 +225,7 @@ def test_killed_at_any_statement_on_the_way_there_it_goes_on(
     connection: Any, monkeypatch: pytest.MonkeyPatch, after: int
 ) -> None:
     lived_in(connection)
+    begun_in_place(connection)
     with monkeypatch.context() as patch:
         die_at(patch, displaced_tables, after)
         with pytest.raises(Killed):
@@ -250,7 +262,7 @@ def test_killed_at_any_statement_on_the_way_back_it_goes_on(
     connection: Any, dump: Path, monkeypatch: pytest.MonkeyPatch, after: int
 ) -> None:
     before = lived_in(connection)
-    damaged(dump)
+    begun_in_place(connection, damaged(dump))
     rollback = displaced_tables.rollback
     died = []
 
@@ -309,19 +321,11 @@ def test_schemas_whose_names_only_differ_at_their_ends_go_to_different_places(co
     assert all("__before_00000000" in place for place in places)
 
 
-def test_what_fails_before_the_old_tables_go_brings_back_what_was_dropped(
-    connection: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_what_fails_before_the_old_tables_go_brings_back_what_was_dropped(connection: Any) -> None:
     before = lived_in(connection)
-    find = displaced_tables.plan_moves
-
-    def busy(*arguments: Any) -> Any:
-        found = find(*arguments)
-        # Somebody makes a trigger just now: no server moves a table with one into another schema.
-        query(connection, "CREATE TRIGGER shop.late BEFORE INSERT ON shop.extra FOR EACH ROW SET NEW.c = 1")
-        return found
-
-    monkeypatch.setattr(displaced_tables, "plan_moves", busy)
+    begun_in_place(connection)
+    # No server moves a table with a trigger into another schema.
+    query(connection, "CREATE TRIGGER shop.late BEFORE INSERT ON shop.extra FOR EACH ROW SET NEW.c = 1")
     with pytest.raises(StepError, match=r"What had been moved aside is back where it was"):
         restore(only=["shop"], replace=True)
     query(connection, "DROP TRIGGER shop.late")
@@ -338,7 +342,7 @@ def test_who_may_run_a_routine_may_run_the_one_that_takes_its_place(connection: 
         query(connection, f"GRANT EXECUTE ON PROCEDURE shop.{routine} TO 'run''ner'@'10.%' WITH GRANT OPTION")
         before = names(connection, "SHOW GRANTS FOR 'run''ner'@'10.%'")
         if fails:
-            with pytest.raises(DamagedChunk, match="back where it was"):
+            with pytest.raises(DamagedChunk, match="Nothing was replaced"):
                 restore(damaged(dump), only=["shop"], replace=True)
         else:
             restore(only=["shop"], replace=True)
@@ -355,7 +359,7 @@ def test_who_may_use_a_library_may_use_the_one_that_takes_its_place(connection: 
         query(connection, "GRANT EXECUTE ON LIBRARY shop.sums TO borrower")
         before = names(connection, "SHOW GRANTS FOR borrower")
         if fails:
-            with pytest.raises(DamagedChunk, match="back where it was"):
+            with pytest.raises(DamagedChunk, match="Nothing was replaced"):
                 restore(damaged(dump), only=["shop"], replace=True)
         else:
             restore(with_library(dump), only=["shop"], replace=True)

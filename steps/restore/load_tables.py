@@ -1,0 +1,113 @@
+"""Creates a plan's tables, loads and counts their rows, and adds their indexes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import Any
+
+from steps.dumps import restore_state
+from steps.dumps.metadata import RestorePlan, TablePlan
+from steps.dumps.restore_state import Restore
+from steps.dumps.source import Source
+from steps.errors import StepError
+from steps.log import log
+from steps.mysql.connection import query, quoted
+from steps.restore import indexes as load_indexes
+from steps.restore import objects as load_objects
+from steps.restore.histograms import create_histograms
+from steps.restore.missing import NOT_VITAL, MissingObjects, read_missing, without_missing_tables
+from steps.restore.rows import Target, load_rows
+from steps.restore.staging import StagedTable
+from steps.restore.unlogged import unlogged_load
+
+
+def load_tables(
+    connection: Any,
+    source: Source,
+    target: Target,
+    plan: RestorePlan,
+    state: Restore,
+    missing: MissingObjects,
+    parallel: int,
+    phases: Sequence[str],
+) -> RestorePlan:
+    """Do what remains of four `phases`: tables, rows, indexes, and the one that follows them.
+
+    Returns:
+        The plan without the tables that the server refused.
+    """
+    tables_phase, rows_phase, indexes_phase, next_phase = phases
+    indexes = load_indexes.DeferredIndexes(plan)
+    if state.phase == tables_phase:
+        with target.session() as worker:
+            load_objects.create_tables(worker, plan, indexes, missing, invisible_key=state.invisible_key)
+            load_objects.create_accounts(worker, plan, state.accounts or [], missing)
+        restore_state.enter_phase(connection, state, rows_phase)
+    plan = without_missing_tables(plan, read_missing(connection, state.id))
+    if state.phase == rows_phase:
+        with restore_state.local_infile(connection, state), unlogged_load(connection, target.is_alone) as is_alone:
+            load_rows(replace(target, is_alone=is_alone), source, plan, state, missing, parallel=parallel)
+        refused = {each.name for each in read_missing(connection, state.id) if each.kind == "rows"}
+        whole = [table for table in plan.tables if table.name not in refused]
+        count_rows(target, whole, restore_state.loaded_rows(connection, state), parallel)
+        restore_state.enter_phase(connection, state, indexes_phase)
+    if state.phase == indexes_phase:
+        load_indexes.add_indexes(target, plan, indexes, missing, parallel)
+        create_histograms(target, plan, missing, parallel)
+        restore_state.enter_phase(connection, state, next_phase)
+    return plan
+
+
+def refuse_incomplete(connection: Any, state: Restore) -> None:
+    """Stop a restore that would replace existing objects with an incomplete set.
+
+    Raises:
+        StepError: the server refused something that matters.
+    """
+    if lost := [each for each in read_missing(connection, state.id) if each.kind not in NOT_VITAL]:
+        details = "; ".join(f"{each}: {each.reason}" for each in lost[:20])
+        raise StepError(
+            f"The server does not take everything, and something else was there before ({details}). Correct the "
+            "cause, or set accept-missing=true to replace the old objects without these."
+        )
+
+
+def join_names(names: list[str], most: int = 20) -> str:
+    """Return a list for a message, shortened if it is long."""
+    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+
+
+def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:
+    """Count the tables' rows, and compare with what was loaded and what the backup says.
+
+    Raises:
+        StepError: they differ somewhere.
+    """
+    brought = {table.name: sum(loaded[chunk.file] for chunk in table.chunks) for table in tables}
+    # The largest first, dealt out in turns: a connection for each table would cost more than the count of a small one.
+    largest = sorted(tables, key=lambda table: brought[table.name], reverse=True)
+
+    def count(part: Sequence[TablePlan]) -> list[str]:
+        found = []
+        with target.session() as connection:
+            for table in part:
+                sql = f"SELECT COUNT(*) FROM {quoted(table.meta.schema)}.{quoted(table.meta.table)}"
+                there, came = int(query(connection, sql)[0][0]), brought[table.name]
+                if there != came or table.rows not in (None, there):
+                    found.append(f"{table.name} has {there} ({came} were loaded, the backup says {table.rows})")
+        return found
+
+    with ThreadPoolExecutor(parallel) as pool:
+        parts = [largest[first::parallel] for first in range(min(parallel, len(largest)))]
+        wrong = [said for found in pool.map(count, parts) for said in found]
+    if wrong and isinstance(tables[0], StagedTable):
+        raise StepError(f"Rows are missing or too many: {join_names(wrong)}. Restore from a different backup.")
+    if wrong:
+        raise StepError(
+            f"Rows are missing or too many: {join_names(wrong)}. Either clients wrote to these tables during the load, "
+            "or the backup is damaged. Rename the restored tables into another schema, which keeps the clients' rows, "
+            "and restore with replace=true. If the counts differ again, restore from a different backup."
+        )
+    log("rows-counted", tables=len(tables))

@@ -1,0 +1,120 @@
+"""Compares replaced tables with their successors, so that the user learns which rows are only in the old ones."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from steps.log import Progress, log
+from steps.mysql.connection import query, quoted, refuses_statement
+from steps.restore.displaced_tables import DisplacedTables, Move
+from steps.restore.missing import MOST_NAMES
+from steps.restore.staging import ForeignKey, Name, qualified
+
+KIND = "rows"
+"""Kind of the results in ``restore_aside``. `name` is the summary, and `back` a query for the rows."""
+
+
+def compare_old_tables(connection: Any, aside: DisplacedTables) -> list[Move]:
+    """Return and log a result for each old table that has rows which the live table lacks, or has with other values."""
+    places, tables = aside.schemas, aside.of("table")
+    bar = Progress("old tables", len(tables), "tables")
+    results = []
+    for move in tables:
+        old = places[move.schema], move.name
+        summary, sql = _compare(connection, old, (move.schema, move.name))
+        if summary:
+            log("rows-only-in-old-table", table=".".join(old), rows=summary, query=sql)
+            results.append(Move(KIND, move.schema, f"{'.'.join(old)}: {summary}", "", sql))
+        bar.advance(1)
+    bar.finish()
+    return results
+
+
+def describe_old_rows(aside: DisplacedTables) -> str:
+    """Return the output `old-rows`."""
+    results = [move.name for move in aside.of(KIND)]
+    more = [f"and {len(results) - MOST_NAMES} more tables"] if len(results) > MOST_NAMES else []
+    return "; ".join(results[:MOST_NAMES] + more)
+
+
+def _compare(connection: Any, old: Name, new: Name) -> tuple[str, str]:
+    import mysql.connector
+
+    old_columns, key, integers = _columns(connection, old)
+    new_columns, new_key, _ = _columns(connection, new)
+    if not old_columns:
+        return "", ""
+    if not new_columns:
+        reason = "only here, because the table was not restored"
+    elif not key or set(key) != set(new_key):
+        reason = "not compared, because the tables have no common primary key"
+    else:
+        try:
+            return _compare_by_key(connection, old, new, key, [c for c in old_columns if c in new_columns], integers)
+        except mysql.connector.Error as error:
+            if not refuses_statement(error):
+                raise
+            reason = f"not compared ({error})"
+    count = int(query(connection, f"SELECT COUNT(*) FROM {qualified(old)}")[0][0])
+    return f"{_rows(count)} {reason}" if count else "", f"SELECT * FROM {qualified(old)}"
+
+
+def _compare_by_key(
+    connection: Any, old: Name, new: Name, key: list[str], common: list[str], integers: set[str]
+) -> tuple[str, str]:
+    joined = f"FROM {qualified(old)} o LEFT JOIN {qualified(new)} n USING ({', '.join(key)})"
+    absent = f"n.{key[0]} IS NULL"
+    # Bytes are compared, because a collation can ignore a change of case.
+    same = " AND ".join(f"CAST(o.{column} AS BINARY) <=> CAST(n.{column} AS BINARY)" for column in common)
+    # Other key values may be confidential, so only integers are shown.
+    shown = f"IF({absent}, o.{key[0]}, NULL)" if len(key) == 1 and key[0] in integers else "NULL"
+    only, changed, first, last = query(
+        connection, f"SELECT SUM({absent}), SUM(NOT ({absent} OR {same})), MIN({shown}), MAX({shown}) {joined}"
+    )[0]
+    parts = []
+    if only:
+        span = "" if first is None else f" ({key[0]} {first}{f' to {last}' if last != first else ''})"
+        parts.append(f"{_rows(int(only))} only here{span}")
+    if changed:
+        parts.append(f"{_rows(int(changed))} with other values")
+    return ", ".join(parts), f"SELECT o.* {joined} WHERE NOT ({same})"
+
+
+def _columns(connection: Any, table: Name) -> tuple[list[str], list[str], set[str]]:
+    """Return a table's quoted columns, those of its primary key, and its integer columns."""
+    rows = query(
+        connection,
+        "SELECT column_name, column_key = 'PRI', data_type IN ('tinyint', 'smallint', 'mediumint', 'int', 'bigint')"
+        " FROM information_schema.columns WHERE table_schema = %s AND table_name = %s ORDER BY ordinal_position",
+        table,
+    )
+    named = [(quoted(str(name)), is_key, is_integer) for name, is_key, is_integer in rows]
+    return [row[0] for row in named], [row[0] for row in named if row[1]], {row[0] for row in named if row[2]}
+
+
+def log_orphans(connection: Any, outward: Mapping[Name, Sequence[ForeignKey]]) -> None:
+    """Warn about restored rows whose parent rows, in tables that were not replaced, no longer exist."""
+    import mysql.connector
+
+    for table, keys in outward.items():
+        for key in keys:
+            pairs = zip(key.columns, key.parent_columns, strict=True)
+            matches = " AND ".join(f"p.{quoted(parent)} = c.{quoted(child)}" for child, parent in pairs)
+            filled = " AND ".join(f"c.{quoted(column)} IS NOT NULL" for column in key.columns)
+            orphans = (
+                f"FROM {qualified(table)} c WHERE {filled}"
+                f" AND NOT EXISTS (SELECT 1 FROM {qualified(key.parent)} p WHERE {matches})"
+            )
+            try:
+                rows: object = query(connection, f"SELECT COUNT(*) {orphans}")[0][0]
+            except mysql.connector.Error as error:
+                if not refuses_statement(error):
+                    raise
+                rows = f"unknown ({error})"
+            if rows:
+                log("rows-without-parent", table=".".join(table), key=key.name, rows=rows, query=f"SELECT * {orphans}")
+
+
+def _rows(count: int) -> str:
+    return f"{count} row{'' if count == 1 else 's'}"

@@ -1,0 +1,72 @@
+"""Keeps transactions that began during the load from seeing a half-loaded table after the swap.
+
+A REPEATABLE READ transaction that first reads a table after the swap still reads it as of its snapshot. The swap
+therefore waits for such transactions on every member. If one stays open, the staged tables are rebuilt, after which
+MySQL answers older snapshots with error 1412 instead of rows.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+
+from steps.dumps.metadata import TablePlan
+from steps.errors import Temporary
+from steps.log import Progress, log
+from steps.mysql.connection import query
+from steps.restore.indexes import ALTER_TIMEOUT_SECONDS
+from steps.restore.rows import Target
+from steps.restore.staging import live_name, qualified
+
+MIN_WAIT_SECONDS = 10.0
+
+POLL_SECONDS = 0.25
+"""InnoDB refreshes innodb_trx only if it was not read for 0.1 s."""
+
+_OPEN = (
+    "SELECT trx_mysql_thread_id, trx_started FROM information_schema.innodb_trx"
+    " WHERE trx_isolation_level = 'REPEATABLE READ' AND trx_mysql_thread_id <> 0"
+)
+
+
+def outlast_snapshots(target: Target, tables: Sequence[TablePlan], load_seconds: float) -> None:
+    """Return when no transaction can read the staged tables as they were during the load."""
+    filled = [table for table in tables if table.data_bytes]
+    if not filled:
+        return
+    with target.session() as connection:
+        gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
+    # A rebuild takes about as long as the load, so waiting is cheaper up to that time.
+    deadline = time.monotonic() + max(MIN_WAIT_SECONDS, load_seconds)
+    hosts = [target.host, *target.others]
+    with ThreadPoolExecutor(len(hosts)) as pool:
+        ended = list(pool.map(lambda host: _snapshots_end(replace(target, host=host), gtids, deadline), hosts))
+    if all(ended):
+        return
+    log("staged-tables-rebuilding", members=[host for host, done in zip(hosts, ended, strict=True) if not done])
+    bar = Progress("rebuild", len(filled), "tables")
+    with target.session(ALTER_TIMEOUT_SECONDS) as connection:
+        for table in filled:
+            query(connection, f"ALTER TABLE {qualified(live_name(table))} FORCE")
+            bar.advance(1)
+    bar.finish()
+
+
+def _snapshots_end(member: Target, gtids: str, deadline: float) -> bool:
+    """Wait until a member has applied the load, and the transactions that were open then have ended."""
+    try:
+        with member.session() as connection:
+            while query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, 1)", [gtids])[0][0]:
+                if time.monotonic() > deadline:
+                    return False
+            older = set(query(connection, _OPEN))
+            while older:
+                if time.monotonic() > deadline:
+                    return False
+                time.sleep(POLL_SECONDS)
+                older &= set(query(connection, _OPEN))
+    except Temporary:
+        pass  # A member that is down has no transactions.
+    return True

@@ -1,0 +1,178 @@
+"""A restore with `replace`: load into staging schemas, verify, swap, and clean up.
+
+Before the swap, a failure discards the staged tables. After it, the restore can only go forward, because clients may
+have written to the new tables.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from steps.dumps import restore_state
+from steps.dumps.metadata import RestorePlan
+from steps.dumps.restore_state import DISCARDING, STAGING_PHASES, SWAP, SWAPPED, Restore
+from steps.dumps.scope import read_existing_objects
+from steps.dumps.source import Source
+from steps.errors import StepError, Temporary
+from steps.log import log
+from steps.mysql.connection import query, quoted
+from steps.restore import displaced_tables, old_rows, swap_programs, swap_triggers
+from steps.restore.grants import grant_privileges
+from steps.restore.indexes import ALTER_TIMEOUT_SECONDS
+from steps.restore.load_tables import load_tables, refuse_incomplete
+from steps.restore.missing import MissingObjects, read_missing, without_missing_tables
+from steps.restore.objects import create_events, drop_unused_accounts
+from steps.restore.old_snapshots import outlast_snapshots
+from steps.restore.rows import Target
+from steps.restore.short_locks import with_short_locks
+from steps.restore.staging import TemporaryNames, qualified, staged_plan
+from steps.restore.swap import Swap
+from steps.restore.swap_catalog import CHECK, TRIGGER, Attached, read_catalog
+from steps.restore.swap_constraints import planned_constraints
+from steps.restore.swap_triggers import Trigger
+
+
+def replace_tables(
+    connection: Any, source: Source, target: Target, plan: RestorePlan, state: Restore, parallel: int, accept: bool
+) -> None:
+    """Do what remains of a staged restore, except for entering the phase ``done``.
+
+    Args:
+        connection: holds the restore's named lock, and writes its state.
+        source: the dump.
+        target: the primary.
+        plan: the dump's contents, with their live names.
+        state: in one of the staged phases.
+        parallel: connections that load rows.
+        accept: replace the old objects even if the server refuses some new ones.
+
+    Raises:
+        StepError: the message says whether the tables were replaced.
+        Temporary: nothing is discarded, and the next attempt continues.
+    """
+    names = TemporaryNames(state)
+    missing = MissingObjects(connection, state, live_names={place: live for live, place in names.schemas.items()})
+    try:
+        if state.phase in STAGING_PHASES:
+            Swap(connection, state, plan, swap_triggers.read_triggers(plan)).check_names(connection)
+            _stage(connection, source, target, plan, state, missing, parallel, accept)
+        refused = read_missing(connection, state.id)
+        plan = without_missing_tables(plan, refused)
+        labels = {each.name for each in refused if each.kind == "trigger"}
+        triggers = [each for each in swap_triggers.read_triggers(plan) if each.label not in labels]
+        if state.phase == SWAP:
+            if not query(connection, "SELECT @@group_replication_single_primary_mode")[0][0]:
+                log("swap-in-multi-primary-mode", members=target.others)
+            with_short_locks(target, names.schemas, Swap(connection, state, plan, triggers).run)
+            restore_state.enter_phase(connection, state, SWAPPED)
+        _finish(connection, target, plan, state, triggers, missing)
+    except Temporary:
+        raise
+    except StepError as error:
+        if restore_state.is_swapped(state, read_existing_objects(connection)):
+            raise type(error)(
+                f"{error} The tables are replaced and in use, but the restore is not finished. Correct the cause and "
+                "run the same restore again."
+            ) from error
+        restore_state.save_value(connection, state, "failure", str(error))
+        discard(connection, target, state)
+        restore_state.enter_phase(connection, state, restore_state.ROLLED_BACK)
+        raise type(error)(f"{error} Nothing was replaced, and the loaded copies were dropped.") from error
+
+
+def _stage(
+    connection: Any,
+    source: Source,
+    target: Target,
+    plan: RestorePlan,
+    state: Restore,
+    missing: MissingObjects,
+    parallel: int,
+    accept: bool,
+) -> None:
+    names = TemporaryNames(state)
+    staged = load_tables(connection, source, target, staged_plan(plan, names), state, missing, parallel, STAGING_PHASES)
+    plan = without_missing_tables(plan, read_missing(connection, state.id))
+    with target.session() as worker:
+        swap_triggers.rehearse_triggers(worker, swap_triggers.read_triggers(plan), names, missing)
+    if not accept and displaced_tables.read_displaced(connection, state).schemas:
+        with target.session() as worker:
+            swap_programs.rehearse_programs(worker, plan, staged, names, missing)
+        refuse_incomplete(connection, state)
+    seconds = next(each.seconds for each in restore_state.read_restores(connection) if each.id == state.id)
+    outlast_snapshots(target, staged.tables, seconds)
+    pending, _ = restore_state.swap_markers(state)
+    query(connection, f"CREATE TABLE IF NOT EXISTS {qualified(pending)} (id INT PRIMARY KEY)")
+    restore_state.enter_phase(connection, state, SWAP)
+
+
+def _finish(
+    connection: Any, target: Target, plan: RestorePlan, state: Restore, triggers: list[Trigger], missing: MissingObjects
+) -> None:
+    names = TemporaryNames(state)
+    aside = displaced_tables.read_displaced(connection, state)
+
+    def replace_objects(worker: Any) -> None:
+        attached = read_catalog(worker, names.schemas).attached
+        for trigger in swap_triggers.waiting_triggers(triggers, names, attached):
+            if not swap_programs.has_collation(worker, trigger.table[0], trigger.database):
+                swap_programs.alter_schema(worker, trigger.table[0], trigger.database)
+            query(worker, f"LOCK TABLES {qualified(trigger.table)} WRITE")
+            swap_triggers.hand_over(worker, trigger, names, attached)
+            query(worker, "UNLOCK TABLES")
+        swap_programs.replace_programs(worker, plan, missing)
+        displaced_tables.restore_grants(worker, aside)
+
+    with_short_locks(target, names.schemas, replace_objects)
+    grant_privileges(target, plan, state.accounts or [], missing)
+    with_short_locks(target, names.schemas, lambda worker: create_events(worker, plan, missing))
+    with_short_locks(target, names.schemas, lambda worker: _drop_temporary_objects(worker, state))
+    with target.session(ALTER_TIMEOUT_SECONDS) as worker:
+        results = old_rows.compare_old_tables(worker, aside)
+        old_rows.log_orphans(worker, planned_constraints(plan)[1])
+    displaced_tables.save_moves(connection, state, [*(m for m in aside.moves if m.kind != old_rows.KIND), *results])
+
+
+def discard(connection: Any, target: Target, state: Restore) -> None:
+    """Remove everything that a restore prepared for a swap that did not happen. This needs no backup.
+
+    Raises:
+        Temporary: the swap has happened after all, so that restore must be finished instead.
+    """
+    names = TemporaryNames(state)
+    aside = displaced_tables.read_displaced(connection, state)
+
+    def remove(worker: Any) -> None:
+        if restore_state.is_swapped(state, read_existing_objects(worker)):
+            raise Temporary(f"The restore of {state.backup} has just replaced {state.scope}. Run it again to finish.")
+        restore_state.enter_phase(connection, state, DISCARDING)
+        catalog = read_catalog(worker, [*names.schemas, *aside.schemas.values()])
+        _drop_temporary_objects(worker, state)
+        for move in set(aside.of("check")):
+            table, name = json.loads(move.name)
+            check = Attached((move.schema, table), CHECK, name)
+            if check.table in catalog.tables and check not in catalog.attached:
+                query(worker, move.back)
+        for each in sorted(catalog.attached):
+            if each.kind == TRIGGER and each.name.startswith(names.prefix):
+                query(worker, f"DROP TRIGGER IF EXISTS {qualified((each.table[0], each.name))}")
+        for place in sorted(set(aside.schemas.values()) - {schema for schema, _ in catalog.tables | catalog.views}):
+            query(worker, f"DROP DATABASE IF EXISTS {quoted(place)}")
+
+    with_short_locks(target, names.schemas, remove)
+    drop_unused_accounts(connection, state.accounts or [])
+    log("staged-tables-discarded", backup=state.backup, scope=str(state.scope))
+
+
+def _drop_temporary_objects(connection: Any, state: Restore) -> None:
+    """Drop unused new tables, replaced views, the marker and the staging schemas. Old tables are never dropped."""
+    names = TemporaryNames(state)
+    catalog = read_catalog(connection, names.schemas)
+    for table in sorted(each for each in catalog.tables if each[1].startswith(f"{names.prefix}new_")):
+        query(connection, f"DROP TABLE {qualified(table)}")
+    for view in sorted(each for each in catalog.views if each[1].startswith(names.prefix)):
+        query(connection, f"DROP VIEW {qualified(view)}")
+    query(connection, f"DROP TABLE IF EXISTS {', '.join(map(qualified, restore_state.swap_markers(state)))}")
+    for place in names.schemas.values():
+        query(connection, f"DROP DATABASE IF EXISTS {quoted(place)}")

@@ -1,0 +1,81 @@
+"""Runs DDL on live objects with short lock waits, because a waiting request blocks all later clients."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection
+from typing import Any, TypeVar
+
+from steps.dumps.restore_state import LOCK
+from steps.errors import Temporary
+from steps.log import log
+from steps.mysql.connection import query
+from steps.restore.rows import Target
+
+LOCK_WAIT_SECONDS = 1
+"""Timeout per metadata lock. MySQL accepts nothing shorter."""
+
+MAX_PAUSE_SECONDS = 5.0
+PATIENCE_SECONDS = 300.0
+
+IDLE_SECONDS = 20
+"""The server ends the session after this idle time, which releases its table locks if the step's node is lost."""
+
+_SESSION_LOCK = f"{LOCK}.swap"
+"""A killed run's last statement can still be running. This named lock makes the next session wait for it."""
+
+_LOCK_ERRORS = (1205, 1213)
+
+Result = TypeVar("Result")
+
+
+class TryAgain(Exception):
+    """The attempt must start again."""
+
+
+def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[Any], Result]) -> Result:
+    """Call `work` with a new session until it gets its locks. It must be able to continue from any statement.
+
+    Raises:
+        Temporary: other sessions kept locks in `schemas` for PATIENCE_SECONDS, or the server is unavailable.
+    """
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    pause = 0.5
+    while True:
+        try:
+            with target.session() as connection:
+                query(connection, f"SET lock_wait_timeout = {LOCK_WAIT_SECONDS}, wait_timeout = {IDLE_SECONDS}")
+                if not query(connection, "SELECT GET_LOCK(%s, %s)", [_SESSION_LOCK, IDLE_SECONDS])[0][0]:
+                    raise TryAgain
+                return work(connection)
+        except TryAgain:
+            pass
+        except Temporary as error:
+            if getattr(error.__cause__, "errno", None) not in _LOCK_ERRORS:
+                raise
+        holders = _lock_holders(target, schemas)
+        log("table-locks-awaited", sessions=holders)
+        if time.monotonic() > deadline:
+            raise Temporary(
+                f"The restore could not lock its tables within {PATIENCE_SECONDS:.0f} s. Sessions with locks in "
+                f"{', '.join(sorted(schemas))}: {', '.join(holders) or 'none now'}. Wait for their transactions to "
+                "end, then run the same restore again. KILL also ends them, but discards their uncommitted changes."
+            )
+        time.sleep(pause)
+        pause = min(pause * 2, MAX_PAUSE_SECONDS)
+
+
+def _lock_holders(target: Target, schemas: Collection[str]) -> list[str]:
+    """Return the client sessions that hold metadata locks in the schemas, the oldest transaction first."""
+    with target.session() as connection:
+        rows = query(
+            connection,
+            "SELECT t.processlist_id, t.processlist_user FROM performance_schema.metadata_locks m"
+            " JOIN performance_schema.threads t ON t.thread_id = m.owner_thread_id"
+            " LEFT JOIN information_schema.innodb_trx x ON x.trx_mysql_thread_id = t.processlist_id"
+            " WHERE m.lock_status = 'GRANTED' AND t.processlist_id IS NOT NULL"
+            f" AND m.object_schema IN ({', '.join(['%s'] * len(schemas))})"
+            " GROUP BY 1, 2 ORDER BY MIN(x.trx_started) IS NULL, MIN(x.trx_started) LIMIT 10",
+            list(schemas),
+        )
+    return [f"{number} ({user})" for number, user in rows]

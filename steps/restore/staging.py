@@ -1,0 +1,179 @@
+"""The staging schemas in which `replace` loads tables, and the temporary names that the swap uses."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+
+from steps.dumps.ddl_reader import create_table, statements
+from steps.dumps.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
+from steps.dumps.restore_state import Restore
+from steps.mysql.connection import quoted, unquoted
+from steps.restore.displaced_tables import with_schema_name
+
+Name = tuple[str, str]
+"""A schema, and the name of an object in it."""
+
+_NAME = r"`(?:[^`]|``)*`"
+_FOREIGN_KEY = re.compile(
+    rf",\n\s*CONSTRAINT (?P<name>{_NAME}) FOREIGN KEY \((?P<columns>(?:{_NAME}|[, ])+)\)"
+    rf" REFERENCES (?:(?P<schema>{_NAME})\.)?(?P<table>{_NAME}) \((?P<parent_columns>(?:{_NAME}|[, ])+)\)"
+    r"(?P<actions>[A-Z ]*)"
+)
+_QUALIFIED = re.compile(
+    r"'(?:[^'\\]|''|\\.)*'"
+    rf"|(?P<keyword>\b(?:from|join|straight_join|view) \(*)?(?P<schema>{_NAME})"
+    rf"(?:\.(?P<name>{_NAME})(?P<rest>\.{_NAME}|(?=\())?)?",
+    re.IGNORECASE,
+)
+_CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
+
+
+def qualified(name: Name) -> str:
+    """Return a name as a qualified SQL identifier."""
+    return f"{quoted(name[0])}.{quoted(name[1])}"
+
+
+@dataclass(frozen=True)
+class TemporaryNames:
+    """The temporary names of one restore. They depend only on its state row, so a repeated run finds them."""
+
+    restore: Restore
+
+    @property
+    def prefix(self) -> str:
+        """Start of every temporary name."""
+        return f"tiphys_{self.restore.id[:8]}_"
+
+    @property
+    def schemas(self) -> dict[str, str]:
+        """The staging schema of each live schema. Its name is unrelated, so that a grant on ``shop%`` misses it."""
+        scope = self.restore.scope
+        live = sorted(scope.schemas | {schema for schema, _ in scope.tables})
+        return {schema: f"{self.prefix}{number}" for number, schema in enumerate(live)}
+
+    def of(self, kind: str, name: str) -> str:
+        """Return the temporary name of an object. It is short and ASCII, whatever `name` is."""
+        return f"{self.prefix}{kind}_{hashlib.sha256(name.encode()).hexdigest()[:12]}"
+
+    def staged(self, table: Name) -> Name:
+        """Return where a new table is loaded."""
+        return self.schemas[table[0]], table[1]
+
+    def incoming(self, table: Name) -> Name:
+        """Return the name of a new table with triggers just before the swap."""
+        return table[0], self.of("new", table[1])
+
+    def outgoing(self, table: Name) -> Name:
+        """Return the name of an old table with triggers, or of a view, just after the swap."""
+        return table[0], self.of("old", table[1])
+
+
+@dataclass(frozen=True)
+class ForeignKey:
+    """A foreign key as ``SHOW CREATE TABLE`` writes it. `actions` are its ON DELETE and ON UPDATE clauses."""
+
+    name: str
+    columns: tuple[str, ...]
+    parent: Name
+    parent_columns: tuple[str, ...]
+    actions: str
+
+    def __str__(self) -> str:
+        """Return the definition for CREATE TABLE or ALTER TABLE."""
+        return (
+            f"CONSTRAINT {quoted(self.name)} FOREIGN KEY ({', '.join(map(quoted, self.columns))})"
+            f" REFERENCES {qualified(self.parent)} ({', '.join(map(quoted, self.parent_columns))}){self.actions}"
+        )
+
+
+def foreign_keys(schema: str, definition: str) -> list[ForeignKey]:
+    """Return the foreign keys in the CREATE TABLE statement of a table in `schema`."""
+    return [_foreign_key(schema, found) for found in _FOREIGN_KEY.finditer(definition)]
+
+
+def _foreign_key(schema: str, found: re.Match[str]) -> ForeignKey:
+    def columns(text: str) -> tuple[str, ...]:
+        return tuple(map(unquoted, re.findall(_NAME, text)))
+
+    parent = unquoted(found["schema"]) if found["schema"] else schema, unquoted(found["table"])
+    return ForeignKey(
+        unquoted(found["name"]), columns(found["columns"]), parent, columns(found["parent_columns"]), found["actions"]
+    )
+
+
+def live_name(table: TablePlan) -> Name:
+    """Return the schema and name of a table of the backup."""
+    return table.meta.schema, table.meta.table
+
+
+def create_schema_statement(schema: SchemaPlan) -> str:
+    """Return the backup's CREATE DATABASE statement."""
+    return next((each.sql for each in statements(schema.ddl) if _CREATE_SCHEMA.match(each.sql)), "")
+
+
+@dataclass(frozen=True, slots=True)
+class StagedTable(TablePlan):
+    """A table whose `meta` points to a staging schema."""
+
+    live_schema: str
+
+    @property
+    def name(self) -> str:
+        """The name that users know, for messages."""
+        return f"{self.live_schema}.{self.meta.table}"
+
+
+def staged_plan(plan: RestorePlan, names: TemporaryNames) -> RestorePlan:
+    """Return a plan that creates the same tables and views in the staging schemas, without stored programs.
+
+    Foreign keys to other tables are left out until the swap: they would restrict changes to live parent rows.
+    """
+    places = names.schemas
+    loaded = {live_name(table) for table in plan.tables}
+    whole = {schema.name: places[schema.name] for schema in plan.schemas if not schema.partial}
+    views = {(s.name, view.name.removeprefix(f"{s.name}.")) for s in plan.schemas for view in s.views}
+    movable = loaded | views
+
+    def stage(schema: SchemaPlan) -> SchemaPlan:
+        place = places[schema.name]
+        created = with_schema_name(create_schema_statement(schema), "CREATE DATABASE IF NOT EXISTS", place)
+        staged_views = (
+            ViewPlan(
+                place + view.name.removeprefix(schema.name), view.before, _staged_view(view.ddl, places, whole, movable)
+            )
+            for view in schema.views
+        )
+        tables = (_staged_table(table, names, loaded) for table in schema.tables)
+        return SchemaPlan(place, {"sql": f"{created};"}, tuple(tables), tuple(staged_views), schema.partial)
+
+    return replace(plan, schemas=tuple(map(stage, plan.schemas)))
+
+
+def _staged_table(table: TablePlan, names: TemporaryNames, loaded: Collection[Name]) -> StagedTable:
+    def redirect(found: re.Match[str]) -> str:
+        key = _foreign_key(table.meta.schema, found)
+        return f",\n  {replace(key, parent=names.staged(key.parent))}" if key.parent in loaded else ""
+
+    definition = create_table(table.ddl) or ""
+    ddl = table.ddl.replace(definition, _FOREIGN_KEY.sub(redirect, definition))
+    meta = replace(table.meta, schema=names.schemas[table.meta.schema])
+    return StagedTable(meta, ddl, "", table.shape, table.chunks, table.rows, table.meta.schema)
+
+
+def _staged_view(sql: str, places: Mapping[str, str], whole: Collection[str], movable: Collection[Name]) -> str:
+    """Redirect a view's qualified names. A two-part name is a column unless its position shows otherwise."""
+
+    def redirect(found: re.Match[str]) -> str:
+        if not found["name"]:
+            return found.group()
+        schema = unquoted(found["schema"])
+        is_table = (found["keyword"] or found["rest"]) and (schema, unquoted(found["name"])) in movable
+        is_function = found["rest"] == "" and schema in whole
+        if not is_table and not is_function:
+            return found.group()
+        return f"{found['keyword'] or ''}{quoted(places[schema])}.{found['name']}{found['rest'] or ''}"
+
+    return _QUALIFIED.sub(redirect, sql)

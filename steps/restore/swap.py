@@ -1,0 +1,234 @@
+"""Swaps staged tables for live ones with one atomic RENAME TABLE.
+
+A table without triggers moves straight between schemas. MySQL refuses that for a table with triggers, so a new one
+enters the live schema under a temporary name first, and an old one leaves it afterwards.
+
+All of this happens under LOCK TABLES, so clients normally see none of the steps. But the lock ends with its session,
+so each step also leaves the live tables usable, and each is derived from the catalog so that a repeated run continues.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any
+
+from steps.dumps import restore_state
+from steps.dumps.metadata import RestorePlan
+from steps.dumps.restore_state import SCHEMA, Restore
+from steps.dumps.scope import ExistingObjects
+from steps.errors import Refused, StepError
+from steps.log import log
+from steps.mysql.connection import query, quoted
+from steps.restore import displaced_tables, swap_constraints, swap_triggers
+from steps.restore.short_locks import TryAgain
+from steps.restore.staging import ForeignKey, Name, TemporaryNames, create_schema_statement, live_name, qualified
+from steps.restore.swap_catalog import CHECK, FOREIGN_KEY, TRIGGER, Attached, Catalog, read_catalog
+from steps.restore.swap_programs import has_collation
+from steps.restore.swap_triggers import Trigger
+
+
+class Swap:
+    """The swap of one restore.
+
+    Args:
+        state_connection: writes the state tables, which the locking session cannot use.
+        restore: its state.
+        plan: the tables that were staged, with their live names.
+        triggers: their triggers.
+    """
+
+    def __init__(self, state_connection: Any, restore: Restore, plan: RestorePlan, triggers: list[Trigger]) -> None:
+        self._state, self._restore, self._plan, self._triggers = state_connection, restore, plan, triggers
+        self._names = TemporaryNames(restore)
+        self._new = {live_name(table) for table in plan.tables}
+        self._with_triggers = {trigger.table for trigger in triggers}
+        self._constraints, self._outward = swap_constraints.planned_constraints(plan)
+        self._pending, self._swapped = restore_state.swap_markers(restore)
+
+    def check_names(self, connection: Any) -> None:
+        """Refuse a trigger or constraint whose name is now used by a table that is not replaced.
+
+        Raises:
+            Refused: there is such a name.
+        """
+        wanted = self._constraints | {Attached(each.table, TRIGGER, each.name) for each in self._triggers}
+        identities = {each.identity for each in wanted}
+        taken = sorted(
+            f"{each.kind} {each.name} of {'.'.join(each.table)}"
+            for each in read_catalog(connection, self._names.schemas).attached
+            if each.identity in identities and not self._is_old(each.table) and not self._is_temporary(each.table)
+        )
+        if taken:
+            raise Refused(
+                f"The restored tables need names that other tables use: {', '.join(taken[:20])}. These names are "
+                "unique per schema. Give those objects other names, then run the restore again."
+            )
+
+    def run(self, connection: Any) -> None:
+        """Make one attempt, in a session from `with_short_locks`."""
+        catalog = self._read(connection)
+        if self._swapped not in catalog.tables:
+            self.check_names(connection)
+            self._record_old_objects(connection, catalog)
+            self._create_schemas(connection)
+        query(connection, f"LOCK TABLES {', '.join(f'{qualified(each)} WRITE' for each in self._to_lock(catalog))}")
+        locked = self._read(connection)
+        if replace(locked, schemas=catalog.schemas) != catalog:
+            raise TryAgain  # DDL ran before the lock was granted, so the recorded definitions may be outdated.
+        if self._swapped not in locked.tables:
+            self._prepare(connection, locked)
+            self._rename(connection, self._read(connection))
+        self._move_old_tables(connection)
+        self._finish_new_tables(connection)
+        query(connection, "UNLOCK TABLES")
+
+    def _places(self) -> dict[str, str]:
+        return displaced_tables.read_displaced(self._state, self._restore).schemas
+
+    def _read(self, connection: Any) -> Catalog:
+        staging = self._names.schemas
+        parents = {key.parent[0] for keys in self._outward.values() for key in keys}
+        return read_catalog(connection, {SCHEMA, *staging, *staging.values(), *self._places().values(), *parents})
+
+    def _is_temporary(self, table: Name) -> bool:
+        return table[1].startswith(self._names.prefix)
+
+    def _is_old(self, table: Name) -> bool:
+        """Return whether a table that exists before the swap is replaced."""
+        scope = self._restore.scope
+        return (table[0] in scope.schemas or table in scope.tables) and not self._is_temporary(table)
+
+    def _location(self, table: Name, catalog: Catalog) -> Name:
+        """Return the name of a new table before the swap."""
+        for name in (self._names.incoming(table), self._names.staged(table)):
+            if name in catalog.tables:
+                return name
+        raise StepError(f"The loaded copy of {'.'.join(table)} no longer exists. Run the restore again.")
+
+    def _record_old_objects(self, connection: Any, catalog: Catalog) -> None:
+        """Save the definitions of what is replaced. They may have changed during the load."""
+        there = ExistingObjects(catalog.schemas, frozenset(filter(self._is_old, catalog.tables | catalog.views)))
+        moves = displaced_tables.plan_moves(connection, self._restore.scope, there, self._restore.id)
+        dropped_checks = displaced_tables.read_displaced(self._state, self._restore).of("check")
+        own = [move for move in moves if not (move.kind == "trigger" and move.name.startswith(self._names.prefix))]
+        displaced_tables.save_moves(self._state, self._restore, [*own, *dropped_checks])
+
+    def _create_schemas(self, connection: Any) -> None:
+        there = self._read(connection).schemas
+        wanted = {schema.name: create_schema_statement(schema) for schema in self._plan.schemas}
+        moves = displaced_tables.read_displaced(self._state, self._restore).of("schema")
+        for name, created in (wanted | {move.name: move.back for move in moves}).items():
+            if name not in there:
+                query(connection, displaced_tables.with_schema_name(created, "CREATE DATABASE IF NOT EXISTS", name))
+
+    def _to_lock(self, catalog: Catalog) -> list[Name]:
+        """Return the swap's tables and their foreign key neighbours, so that all waiting precedes the first change."""
+        elsewhere = {*self._names.schemas.values(), *self._places().values()}
+        own = {each for each in catalog.tables if self._is_old(each) or self._is_temporary(each)}
+        own |= {each for each in catalog.tables if each[0] in elsewhere}
+        parents = {key.parent for keys in self._outward.values() for key in keys}
+        parents |= {each.parent for each in catalog.references if each.child in own}
+        children = {each.child for each in catalog.references if each.parent in own or each.parent in self._new}
+        # A parent outside the catalog is not known to exist. LOCK TABLES takes a weaker lock on it by itself.
+        return sorted(own | children | parents & catalog.tables | self._new & catalog.views)
+
+    def _prepare(self, connection: Any, catalog: Catalog) -> None:
+        for table in sorted(self._new):
+            location = self._location(table, catalog)
+            if table in catalog.tables:
+                swap_constraints.carry_over_counter(connection, table, location)
+            # A key would follow an old table that the backup lacks into the other schema, so it is added later.
+            keys = [key for key in self._outward[table] if not self._is_old(key.parent)]
+            if location == self._names.staged(table):
+                self._add_missing_keys(connection, location, keys, catalog)
+        # This can give an old table its first trigger, which keeps more names in the schema.
+        while checks := sorted(old for old, _ in self._collisions(catalog) if old.kind == CHECK):
+            for check in checks:
+                move = swap_constraints.check_move(connection, check)
+                restore_state.add_moves(self._state, self._restore, [move])
+                swap_constraints.enforce_with_triggers(connection, check, self._names)
+                query(connection, move.away)
+            catalog = self._read(connection)
+        for table, keys_in_use in _by_table(new for _, new in self._collisions(catalog)).items():
+            temporary = {name: self._names.of("key", name) for name in keys_in_use}
+            swap_constraints.rename_foreign_keys(connection, self._location(table, catalog), temporary)
+        entering = [table for table in sorted(self._with_triggers) if self._names.staged(table) in catalog.tables]
+        _rename_tables(connection, [(self._names.staged(table), self._names.incoming(table)) for table in entering])
+        for trigger in self._triggers:
+            incoming = self._names.incoming(trigger.table)
+            if Attached(incoming, TRIGGER, trigger.stand_in(self._names)) not in catalog.attached:
+                swap_triggers.create_stand_in(connection, trigger, incoming, self._names)
+
+    def _collisions(self, catalog: Catalog) -> list[tuple[Attached, Attached]]:
+        """Return the old and new constraints that would have the same name in the live schema at the same time."""
+        staying = catalog.tables_with_triggers()
+        old = {each.identity: each for each in catalog.attached if self._is_old(each.table)}
+        return [
+            (other, new)
+            for new in self._constraints
+            if (other := old.get(new.identity))
+            and (
+                (new.table in self._with_triggers and not new.follows_table)
+                or (other.table in staying and not other.follows_table)
+            )
+        ]
+
+    def _add_missing_keys(self, connection: Any, table: Name, keys: list[ForeignKey], catalog: Catalog) -> None:
+        absent = [
+            key
+            for key in keys
+            if not {Attached(table, FOREIGN_KEY, name) for name in (key.name, self._names.of("key", key.name))}
+            & catalog.attached
+        ]
+        swap_constraints.add_foreign_keys(connection, table, absent)
+
+    def _rename(self, connection: Any, catalog: Catalog) -> None:
+        places = self._places()
+        staying = catalog.tables_with_triggers() | catalog.views
+        old = sorted({*filter(self._is_old, catalog.tables), *(self._new & catalog.views)})
+        pairs = [(each, self._names.outgoing(each) if each in staying else (places[each[0]], each[1])) for each in old]
+        pairs += [(self._location(table, catalog), table) for table in sorted(self._new)]
+        _rename_tables(connection, [*pairs, (self._pending, self._swapped)])
+        log("tables-displaced", tables=len(old), schemas=places)
+
+    def _move_old_tables(self, connection: Any) -> None:
+        aside = displaced_tables.read_displaced(self._state, self._restore)
+        places = aside.schemas
+        catalog = self._read(connection)
+        final = {
+            self._names.outgoing((move.schema, move.name)): (places[move.schema], move.name)
+            for move in aside.of("table")
+        }
+        old = {*final, *final.values()}
+        # Old rows must not restrict changes to live parent rows.
+        for key in sorted(each for each in catalog.references if each.child in old and each.parent not in old):
+            query(connection, f"ALTER TABLE {qualified(key.child)} DROP FOREIGN KEY {quoted(key.name)}")
+        for trigger in sorted(each for each in catalog.attached if each.kind == TRIGGER and each.table in final):
+            query(connection, f"DROP TRIGGER {qualified((trigger.table[0], trigger.name))}")
+        _rename_tables(connection, [pair for pair in final.items() if pair[0] in catalog.tables])
+
+    def _finish_new_tables(self, connection: Any) -> None:
+        catalog = self._read(connection)
+        for trigger in swap_triggers.waiting_triggers(self._triggers, self._names, catalog.attached):
+            # The others need ALTER DATABASE first, which is not allowed under LOCK TABLES.
+            if has_collation(connection, trigger.table[0], trigger.database):
+                swap_triggers.hand_over(connection, trigger, self._names, catalog.attached)
+        for table, keys in _by_table(each for each in self._constraints if each.kind == FOREIGN_KEY).items():
+            real = {self._names.of("key", name): name for name in keys}
+            if any(Attached(table, FOREIGN_KEY, name) in catalog.attached for name in real):
+                swap_constraints.rename_foreign_keys(connection, table, real)
+            self._add_missing_keys(connection, table, self._outward[table], catalog)
+
+
+def _by_table(attached: Iterable[Attached]) -> dict[Name, list[str]]:
+    names = defaultdict(list)
+    for each in sorted(attached):
+        names[each.table].append(each.name)
+    return names
+
+
+def _rename_tables(connection: Any, pairs: list[tuple[Name, Name]]) -> None:
+    if pairs:
+        query(connection, f"RENAME TABLE {', '.join(f'{qualified(old)} TO {qualified(new)}' for old, new in pairs)}")

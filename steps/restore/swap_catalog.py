@@ -1,0 +1,86 @@
+"""The tables, triggers and constraints that a swap involves, as the server has them now."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from steps.mysql.connection import query
+from steps.restore.staging import Name
+
+TRIGGER, FOREIGN_KEY, CHECK = "trigger", "foreign key", "check"
+
+
+class Attached(NamedTuple):
+    """A trigger or constraint of a table. Its name is unique per schema and kind, ignoring case."""
+
+    table: Name
+    kind: str
+    name: str
+
+    @property
+    def identity(self) -> tuple[str, str, str]:
+        """Equal for two objects that cannot exist at the same time."""
+        return self.table[0], self.kind, self.name.lower()
+
+    @property
+    def follows_table(self) -> bool:
+        """Whether the name has the generated form, which RENAME TABLE changes along with the table's name."""
+        infix = {FOREIGN_KEY: "_ibfk_", CHECK: "_chk_"}.get(self.kind)
+        return infix is not None and self.name.startswith(self.table[1] + infix)
+
+
+class Reference(NamedTuple):
+    """A foreign key. Its parent need not exist."""
+
+    child: Name
+    name: str
+    parent: Name
+
+
+@dataclass(frozen=True)
+class Catalog:
+    """The contents of some schemas. `references` includes foreign keys from other schemas into them."""
+
+    schemas: frozenset[str]
+    tables: frozenset[Name]
+    views: frozenset[Name]
+    attached: frozenset[Attached]
+    references: frozenset[Reference]
+
+    def tables_with_triggers(self) -> set[Name]:
+        """Return the tables that MySQL cannot move to another schema."""
+        return {each.table for each in self.attached if each.kind == TRIGGER}
+
+
+def read_catalog(connection: Any, schemas: Collection[str]) -> Catalog:
+    """Read the catalog of some schemas. This works under LOCK TABLES."""
+
+    def read(columns: str, view: str, *schema_columns: str) -> list[tuple[str, ...]]:
+        where = " OR ".join(f"{column} IN ({', '.join(['%s'] * len(schemas))})" for column in schema_columns)
+        sql = f"SELECT {columns} FROM information_schema.{view} WHERE {where}"
+        return [tuple(map(str, row)) for row in query(connection, sql, list(schemas) * len(schema_columns))]
+
+    tables = read("table_schema, table_name, table_type", "tables", "table_schema")
+    attached = [
+        *read(f"trigger_schema, event_object_table, '{TRIGGER}', trigger_name", "triggers", "trigger_schema"),
+        *read("table_schema, table_name, constraint_type, constraint_name", "table_constraints", "table_schema"),
+    ]
+    references = read(
+        "constraint_schema, table_name, constraint_name, unique_constraint_schema, referenced_table_name",
+        "referential_constraints",
+        "constraint_schema",
+        "unique_constraint_schema",
+    )
+    return Catalog(
+        frozenset(row[0] for row in read("schema_name", "schemata", "schema_name")),
+        frozenset((schema, name) for schema, name, kind in tables if kind != "VIEW"),
+        frozenset((schema, name) for schema, name, kind in tables if kind == "VIEW"),
+        frozenset(
+            Attached((schema, table), kind.lower(), name)
+            for schema, table, kind, name in attached
+            if kind.lower() in (TRIGGER, FOREIGN_KEY, CHECK)
+        ),
+        frozenset(Reference((row[0], row[1]), row[2], (row[3], row[4])) for row in references),
+    )

@@ -1,0 +1,181 @@
+"""Keeps a new table's triggers in force from the moment of the swap.
+
+Trigger names are unique per schema, and MySQL cannot rename a trigger. The new table therefore goes live with
+stand-ins, which have the same bodies under temporary names. Once the old triggers are dropped, each real trigger is
+created and then its stand-in is dropped. A stand-in does nothing if its real trigger exists, so a write runs the body
+once even if the restore is killed between those two statements.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any
+
+from steps.dumps.ddl_reader import statements
+from steps.dumps.metadata import RestorePlan, SchemaPlan, TablePlan
+from steps.errors import StepError
+from steps.mysql.connection import query, quoted, refuses_statement
+from steps.restore.adapt_program import without_version_comment
+from steps.restore.missing import MissingObjects
+from steps.restore.rows import SQL_MODE
+from steps.restore.staging import Name, TemporaryNames, create_schema_statement, live_name, qualified
+from steps.restore.swap_catalog import TRIGGER, Attached
+
+_NAME = r"""(?:`(?:[^`]|``)*`|"(?:[^"]|"")*"|[\w$]+)"""
+_CREATE = re.compile(
+    rf"(?P<head>CREATE\s+(?:DEFINER\s*=\s*{_NAME}@{_NAME}\s+)?TRIGGER)\s+(?:{_NAME}\.)?(?P<name>{_NAME})\s+"
+    rf"(?P<event>\w+\s+\w+)\s+ON\s+(?:{_NAME}\.)?{_NAME}\s+FOR\s+EACH\s+ROW\b\s*(?P<body>.*)",
+    re.IGNORECASE | re.DOTALL,
+)
+_SETTING = re.compile(r"(?:/\*!\d+ )?SET\s+(\w+)\s*=[^@]*", re.IGNORECASE)
+_PARSE_ERROR = 1064
+
+
+@dataclass(frozen=True)
+class Trigger:
+    """A trigger of the backup.
+
+    Attributes:
+        table: its live table.
+        name: its real name.
+        head: the statement up to the name, with the definer.
+        event: such as AFTER INSERT.
+        body: the statement after FOR EACH ROW.
+        settings: SET statements for the session variables that a trigger stores.
+        database: a statement with the schema collation that it stores; empty if the live schema's applies.
+    """
+
+    table: Name
+    name: str
+    head: str
+    event: str
+    body: str
+    settings: tuple[str, ...]
+    database: str
+
+    @property
+    def label(self) -> str:
+        """The name in the list of missing objects."""
+        return qualified((self.table[0], self.name))
+
+    def stand_in(self, names: TemporaryNames) -> str:
+        """Return the name of its stand-in."""
+        return names.of("trigger", self.name)
+
+
+def read_triggers(plan: RestorePlan) -> list[Trigger]:
+    """Return the backup's triggers, in firing order.
+
+    Raises:
+        StepError: a definition has an unknown form.
+    """
+    return [each for s in plan.schemas for table in s.tables if table.triggers for each in _triggers_of(s, table)]
+
+
+def _triggers_of(schema: SchemaPlan, table: TablePlan) -> list[Trigger]:
+    found = []
+    settings: dict[str, str] = {}
+    database = ""
+    for statement in statements(table.triggers):
+        sql = without_version_comment(statement.sql)
+        if created := _CREATE.match(sql):
+            name = created["name"]
+            if name[0] in '`"':
+                name = name[1:-1].replace(name[0] * 2, name[0])
+            collation = "" if schema.partial else database or create_schema_statement(schema)
+            head, event, body = created.group("head", "event", "body")
+            found.append(Trigger(live_name(table), name, head, event, body, tuple(settings.values()), collation))
+        elif setting := _SETTING.fullmatch(sql):
+            settings[setting[1].lower()] = sql
+        elif sql.startswith("ALTER DATABASE"):
+            database = sql
+        elif re.match(r"(?:/\*!\d+ )?CREATE\b", sql, re.IGNORECASE):
+            raise StepError(
+                f"A trigger of {table.name} is not in the form that SHOW CREATE TRIGGER writes: {sql!r:.100}. "
+                "Restore the table into another cluster, without replace."
+            )
+    return found
+
+
+def rehearse_triggers(connection: Any, triggers: list[Trigger], names: TemporaryNames, missing: MissingObjects) -> None:
+    """Create and drop each stand-in on its staged table, and record those that the server refuses."""
+    import mysql.connector
+
+    for trigger in triggers:
+        table = names.staged(trigger.table)
+        drop = f"DROP TRIGGER IF EXISTS {qualified((table[0], trigger.stand_in(names)))}"
+        query(connection, drop)
+        try:
+            create_stand_in(connection, trigger, table, names)
+        except mysql.connector.Error as error:
+            if not refuses_statement(error):
+                raise
+            missing.add("trigger", trigger.label, str(error))
+        query(connection, drop)
+
+
+def create_stand_in(connection: Any, trigger: Trigger, table: Name, names: TemporaryNames) -> None:
+    """Create a trigger's stand-in on `table`, which is the current name of the new table.
+
+    The stand-in reads the data dictionary in the client's snapshot. A snapshot from before the swap cannot show
+    whether the real trigger exists, so such a write fails with the error that MySQL uses for a rebuilt table.
+    """
+    import mysql.connector
+
+    name = trigger.stand_in(names)
+    seen = (
+        f"SELECT SUM(IF(trigger_name = '{name}', 1, 2)) FROM information_schema.triggers"
+        f" WHERE trigger_schema = {_literal(trigger.table[0])} AND event_object_table = {_literal(trigger.table[1])}"
+        f" AND trigger_name IN ('{name}', {_literal(trigger.name)})"
+    )
+    start = f"CASE ({seen}) WHEN 1 THEN\n{trigger.body}\n"
+    end = (
+        " WHEN 3 THEN BEGIN END; ELSE SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1412,"
+        " MESSAGE_TEXT = 'Table definition has changed, please retry transaction'; END CASE"
+    )
+    try:
+        _create(connection, trigger, table, name, f"{start};{end}")
+    except mysql.connector.Error as error:
+        if error.errno != _PARSE_ERROR:
+            raise
+        # The body may end with its own semicolon.
+        _create(connection, trigger, table, name, start + end)
+
+
+def hand_over(connection: Any, trigger: Trigger, names: TemporaryNames, attached: Collection[Attached]) -> None:
+    """Replace a stand-in on the live table with the real trigger, in the same position. The table must be locked."""
+    stand_in = trigger.stand_in(names)
+    if Attached(trigger.table, TRIGGER, trigger.name) not in attached:
+        # If a foreign key also brought the table into the lock, MySQL 9.7 has not loaded its triggers, and PRECEDES
+        # fails with error 3011. Reopening the table loads them.
+        query(connection, f"FLUSH LOCAL TABLES {qualified(trigger.table)}")
+        _create(connection, trigger, trigger.table, trigger.name, f"PRECEDES {stand_in} {trigger.body}")
+    query(connection, f"DROP TRIGGER {qualified((trigger.table[0], stand_in))}")
+
+
+def waiting_triggers(triggers: list[Trigger], names: TemporaryNames, attached: Collection[Attached]) -> list[Trigger]:
+    """Return the triggers whose stand-ins are still on the live tables."""
+    return [each for each in triggers if Attached(each.table, TRIGGER, each.stand_in(names)) in attached]
+
+
+def _create(connection: Any, trigger: Trigger, table: Name, name: str, body: str) -> None:
+    import mysql.connector
+
+    reset = f"SET NAMES utf8mb4, sql_mode = '{SQL_MODE}'"
+    query(connection, f"USE {quoted(table[0])}")
+    try:
+        for setting in trigger.settings:
+            query(connection, setting)
+        query(connection, f"{trigger.head} {quoted(name)} {trigger.event} ON {quoted(table[1])} FOR EACH ROW {body}")
+    except mysql.connector.Error as error:
+        if refuses_statement(error):
+            query(connection, reset)
+        raise
+    query(connection, reset)
+
+
+def _literal(text: str) -> str:
+    """Return a string literal that means the same in every SQL mode and client character set."""
+    return f"_utf8mb4 X'{text.encode().hex()}'"
