@@ -72,7 +72,7 @@ class Swap:
         if self._swapped not in catalog.tables:
             self.check_names(connection)
             self._record_old_objects(connection, catalog)
-            self._create_schemas(connection)
+        self._create_schemas(connection)
         query(connection, f"LOCK TABLES {', '.join(f'{qualified(each)} WRITE' for each in self._to_lock(catalog))}")
         locked = self._read(connection)
         if replace(locked, schemas=catalog.schemas) != catalog:

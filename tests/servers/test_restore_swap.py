@@ -56,7 +56,8 @@ SHOP = (
 ODD = (
     "CREATE SCHEMA odd COLLATE latin1_german1_ci",
     "USE odd",
-    f"CREATE TABLE `{LONG}` (id INT AUTO_INCREMENT PRIMARY KEY, v TEXT COLLATE utf8mb4_bin) PARTITION BY HASH (id) PARTITIONS 3",
+    f"CREATE TABLE `{LONG}` (id INT AUTO_INCREMENT PRIMARY KEY, v TEXT COLLATE utf8mb4_bin)"
+    " PARTITION BY HASH (id) PARTITIONS 3",
     f"INSERT INTO `{LONG}` (v) VALUES ('a'), ('b')",
     "SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'",
     f"""CREATE TRIGGER "{LONG}" BEFORE INSERT ON "{LONG}" FOR EACH ROW SET NEW."v" = CONCAT(NEW.v, '%s\\')""",
@@ -69,6 +70,7 @@ ODD = (
 )
 ORDERS = {"tables": [("shop", "orders")]}
 SCOPES = pytest.mark.parametrize("scope", [ORDERS, {"only": ["shop"]}], ids=["table", "schema"])
+SNAPSHOT = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
 STAND_IN = "^DROP TRIGGER `shop`.`tiphys_.*_trigger_"
 LOAD, LOCK, SWAP = "^LOAD DATA", "^LOCK TABLES", "^RENAME TABLE .*_swapped"
 
@@ -213,7 +215,7 @@ def test_a_failure_just_before_the_swap_leaves_everything_as_it_was(source, db) 
     def fail() -> None:
         raise StepError("No luck.")
 
-    with pytest.raises(StepError, match="No luck. Nothing was replaced"), at(SWAP, fail):
+    with pytest.raises(StepError, match=r"No luck\. Nothing was replaced"), at(SWAP, fail):
         restore(source, **ORDERS)
     assert definitions(db, "shop") == expected and not leftovers(db)
     assert user_schemas(db) == {"shop", "tiphys"} and ids(db) == []
@@ -232,11 +234,27 @@ def test_another_restore_discards_an_unswapped_one_but_not_a_swapped_one(source,
     assert ids(db) == [1, 2, 3] and not leftovers(db)
 
 
+def test_a_restore_finishes_if_the_empty_schema_for_old_tables_was_dropped(source, db) -> None:
+    with pytest.raises(Killed), at("^DROP TRIGGER `shop`.`first`", die):
+        restore(source, **ORDERS)
+    (place,) = (name for name in user_schemas(db) if "__before_" in name)
+    query(db, f"DROP SCHEMA {place}")
+    assert restore(source, **ORDERS).aside == place and not leftovers(db)
+
+
+def test_accounts_of_a_discarded_restore_get_their_grants_from_the_next(source, db) -> None:
+    grants = query(db, "SHOW GRANTS FOR auditor")
+    query(db, "DROP USER auditor")
+    with pytest.raises(Killed), at(LOAD, die):
+        restore(source)
+    restore(source, invisible_key=True)
+    assert query(db, "SHOW GRANTS FOR auditor") == grants
+
+
 def test_a_snapshot_from_before_the_swap_cannot_write_past_a_stand_in(server, source, db) -> None:
     with closing(server.connect()) as client:
-        with pytest.raises(Killed), at(LOCK, lambda: query(client, "START TRANSACTION WITH CONSISTENT SNAPSHOT")):
-            with at(STAND_IN, die):
-                restore(source, **ORDERS)
+        with pytest.raises(Killed), at(LOCK, lambda: query(client, SNAPSHOT)), at(STAND_IN, die):
+            restore(source, **ORDERS)
         with pytest.raises(mysql.connector.Error, match="1412"):
             order(client)
         query(client, "ROLLBACK")
@@ -246,7 +264,7 @@ def test_a_snapshot_from_before_the_swap_cannot_write_past_a_stand_in(server, so
 def test_a_snapshot_from_the_load_gets_an_error_instead_of_an_empty_table(server, source, db, monkeypatch) -> None:
     monkeypatch.setattr(old_snapshots, "MIN_WAIT_SECONDS", 0)
     with closing(server.connect()) as client:
-        with at(LOAD, lambda: query(client, "START TRANSACTION WITH CONSISTENT SNAPSHOT")):
+        with at(LOAD, lambda: query(client, SNAPSHOT)):
             restore(source, **ORDERS)
         with pytest.raises(mysql.connector.Error, match="1412"):
             ids(client)
@@ -257,9 +275,9 @@ def test_a_long_transaction_delays_the_swap_and_is_named(server, source, db, mon
     expected = definitions(db, "shop")
     monkeypatch.setattr(short_locks, "PATIENCE_SECONDS", 0)
     with closing(server.connect()) as client:
-        with pytest.raises(Temporary, match=rf"{client.connection_id} \(root\).*discards their uncommitted changes"):
-            with at(LOCK, lambda: [query(client, "BEGIN"), order(client)]):
-                restore(source, **ORDERS)
+        message = rf"{client.connection_id} \(root\).*discards their uncommitted changes"
+        with pytest.raises(Temporary, match=message), at(LOCK, lambda: [query(client, "BEGIN"), order(client)]):
+            restore(source, **ORDERS)
         assert definitions(db, "shop") == expected and order(db) == 5
         monkeypatch.undo()
         with at(LOCK, lambda: query(client, "COMMIT"), occurrence=2):
