@@ -25,7 +25,7 @@ from steps.restore.missing import MissingObjects, read_missing, without_missing_
 from steps.restore.objects import create_events, drop_unused_accounts
 from steps.restore.old_snapshots import outlast_snapshots
 from steps.restore.rows import Target
-from steps.restore.short_locks import with_short_locks
+from steps.restore.short_locks import lock_tables, with_short_locks
 from steps.restore.staging import TemporaryNames, qualified, staged_plan
 from steps.restore.swap import Swap
 from steps.restore.swap_catalog import CHECK, TRIGGER, Attached, read_catalog
@@ -43,7 +43,7 @@ def replace_tables(
         source: the dump.
         target: the primary.
         plan: the dump's contents, with their live names.
-        state: in one of the staged phases.
+        state: a restore in one of REPLACE_PHASES.
         parallel: connections that load rows.
         accept: replace the old objects even if the server refuses some new ones.
 
@@ -118,7 +118,7 @@ def _finish(
         for trigger in swap_triggers.waiting_triggers(triggers, names, attached):
             if not swap_programs.has_collation(worker, trigger.table[0], trigger.database):
                 swap_programs.alter_schema(worker, trigger.table[0], trigger.database)
-            query(worker, f"LOCK TABLES {qualified(trigger.table)} WRITE")
+            lock_tables(worker, [trigger.table])
             swap_triggers.hand_over(worker, trigger, names, attached)
             query(worker, "UNLOCK TABLES")
         swap_programs.replace_programs(worker, plan, missing)

@@ -11,6 +11,7 @@ from steps.errors import Temporary
 from steps.log import log
 from steps.mysql.connection import query
 from steps.restore.rows import Target
+from steps.restore.staging import Name, qualified
 
 LOCK_WAIT_SECONDS = 1
 """Timeout per metadata lock. MySQL accepts nothing shorter."""
@@ -63,6 +64,15 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[A
             )
         time.sleep(pause)
         pause = min(pause * 2, MAX_PAUSE_SECONDS)
+
+
+def lock_tables(connection: Any, tables: Collection[Name]) -> None:
+    """Take write locks on tables, and on those that their triggers use."""
+    # With the binary log on, locking MyISAM and InnoDB tables together fails the GTID consistency check (error 1785).
+    # LOCK TABLES is never logged, so nothing is hidden from other members.
+    query(connection, "SET sql_log_bin = 0")
+    query(connection, f"LOCK TABLES {', '.join(f'{qualified(table)} WRITE' for table in tables)}")
+    query(connection, "SET sql_log_bin = 1")
 
 
 def _lock_holders(target: Target, schemas: Collection[str]) -> list[str]:

@@ -22,7 +22,7 @@ from steps.errors import Refused, StepError
 from steps.log import log
 from steps.mysql.connection import query, quoted
 from steps.restore import displaced_tables, swap_constraints, swap_triggers
-from steps.restore.short_locks import TryAgain
+from steps.restore.short_locks import TryAgain, lock_tables
 from steps.restore.staging import ForeignKey, Name, TemporaryNames, create_schema_statement, live_name, qualified
 from steps.restore.swap_catalog import CHECK, FOREIGN_KEY, TRIGGER, Attached, Catalog, read_catalog
 from steps.restore.swap_programs import has_collation
@@ -34,7 +34,7 @@ class Swap:
 
     Args:
         state_connection: writes the state tables, which the locking session cannot use.
-        restore: its state.
+        restore: the state of the restore.
         plan: the tables that were staged, with their live names.
         triggers: their triggers.
     """
@@ -73,7 +73,7 @@ class Swap:
             self.check_names(connection)
             self._record_old_objects(connection, catalog)
         self._create_schemas(connection)
-        query(connection, f"LOCK TABLES {', '.join(f'{qualified(each)} WRITE' for each in self._to_lock(catalog))}")
+        lock_tables(connection, self._to_lock(catalog))
         locked = self._read(connection)
         if replace(locked, schemas=catalog.schemas) != catalog:
             raise TryAgain  # DDL ran before the lock was granted, so the recorded definitions may be outdated.

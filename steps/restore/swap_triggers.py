@@ -1,4 +1,4 @@
-"""Keeps a new table's triggers in force from the moment of the swap.
+"""Keeps a new table's triggers in force throughout the swap.
 
 Trigger names are unique per schema, and MySQL cannot rename a trigger. The new table therefore goes live with
 stand-ins, which have the same bodies under temporary names. Once the old triggers are dropped, each real trigger is
@@ -38,8 +38,8 @@ class Trigger:
     """A trigger of the backup.
 
     Attributes:
-        table: its live table.
-        name: its real name.
+        table: the live table.
+        name: the name in the backup.
         head: the statement up to the name, with the definer.
         event: such as AFTER INSERT.
         body: the statement after FOR EACH ROW.

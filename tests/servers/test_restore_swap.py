@@ -328,6 +328,7 @@ def test_unusual_names_modes_and_collations_survive_the_swap(source, db) -> None
     # The view `joined` is broken now, a view has a table's name, and a table has a view's name.
     run(db, ["DROP TABLE odd.odd", "CREATE VIEW odd.odd AS SELECT 1 AS one", "DROP FUNCTION shop.twice"])
     run(db, ["DROP VIEW shop.totals", "CREATE TABLE shop.totals (id INT PRIMARY KEY)", "CREATE PROCEDURE p() DO 1"])
+    query(db, "CREATE TABLE odd.legacy (id INT PRIMARY KEY) ENGINE = MyISAM")
     assert restore(source).verdict == "complete"
     assert definitions(db, "shop", "odd") == expected and not leftovers(db)
     query(db, f"INSERT INTO odd.`{LONG}` (v) VALUES ('d')")
