@@ -215,7 +215,7 @@ def run_statements(
             head = statement.name or " ".join(statement.sql.split())[:80]
             raise StepError(
                 f"The dump's SQL for {what} failed at {head}: {detail}. Correct the cause on the cluster and run the "
-                "restore again."
+                "restore again. It goes on from the rows that are still loaded."
             ) from (None if secret else error)
     return taken
 
