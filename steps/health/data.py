@@ -61,11 +61,19 @@ def judge_tables(facts: Facts) -> list[Finding]:
 
 def judge_restores(facts: Facts) -> list[Finding]:
     """Return the restores that are not finished."""
+    from steps.dumps.restore_state import REPLACE_PHASES
+
     findings = []
     for one in facts.restores:
         summary = f"of {one.backup} by {one.workflow or 'hand'}, phase {one.phase}"
         if one.running:
             findings.append(Finding("restore", OK, f"going on: {summary}"))
+            continue
+        if one.phase in REPLACE_PHASES:
+            effect = "its live tables are complete, either old or new, but temporary objects remain"
+            findings.append(
+                Finding("restore", WARNING, f"not finished: {summary}", effect, "run the same restore again")
+            )
             continue
         damaged = one.phase == "damaged"
         findings.append(
@@ -74,9 +82,10 @@ def judge_restores(facts: Facts) -> list[Finding]:
                 CRITICAL if damaged else WARNING,
                 f"not finished: {summary}",
                 "its rows are wrong" if damaged else "some of its tables may be empty or hold part of their rows",
-                "drop its schemas, and restore another backup"
+                "restore a different backup after dropping its schemas, which loses what clients wrote to them"
                 if damaged
-                else "run the same restore again, which goes on where it stopped; or drop its schemas",
+                else "run the same restore again, which goes on where it stopped; or drop its schemas, which loses "
+                "what clients wrote to them",
             )
         )
     return findings

@@ -84,6 +84,7 @@ def test_it_waits_for_its_cluster_and_has_the_bucket() -> None:
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
         *("verdict", "missing-objects", "members-online"),
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
+        "old-rows",
     }
     assert not_honoured({"restore.yaml": built()}) == []
 

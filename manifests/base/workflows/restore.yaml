@@ -8,9 +8,9 @@ metadata:
       Restores a backup from S3 into an empty cluster, or into a new one (`create`). Or restores some schemas and tables of it
       into a cluster in use. A whole backup also brings back accounts that are missing.
 
-      Nothing is overwritten: if a table exists, the restore is refused. With `replace`, existing tables are first moved to
-      schemas named `SCHEMA__before_ID`, and moved back if the restore fails. All files and row counts are checked. If a
-      restore is interrupted, run it again to continue.
+      Nothing is overwritten: if a table exists, the restore is refused. With `replace`, tables are loaded into staging
+      schemas and then swapped in atomically; the old ones move to schemas named `SCHEMA__before_ID`. All files and row counts
+      are checked. If a restore is interrupted, run it again to continue.
 
       With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
 
@@ -703,6 +703,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/disabled-events
+          - name: old-rows
+            description: Replaced tables with rows that the restored ones lack or have with other values, separated by semicolons.
+            globalName: old-rows
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/old-rows
       retryStrategy:
         backoff:
           duration: "2s"
