@@ -85,7 +85,7 @@ def test_it_waits_for_its_cluster_and_has_the_bucket() -> None:
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
         *("verdict", "missing-objects", "members-online", "left-out"),
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
-        "prepared-xa",
+        *("prepared-xa", "old-rows"),
     }
     assert not_honoured({"restore.yaml": built()}) == []
 
