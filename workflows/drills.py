@@ -19,6 +19,7 @@ from steps.drills.measurement import FILE as MEASUREMENT
 from steps.drills.report import drill_report
 from steps.undo.step import drill_undo
 from workflows import forms
+from workflows.overrides import AFTER_FAILURE
 from workflows.pack import (
     ARTIFACT_FOLDER,
     ONLY_TEMPORARY,
@@ -45,7 +46,7 @@ def drill_template(
     preflight_options: dict[str, Any] | None = None,
     **options: Any,
 ) -> WorkflowTemplate:
-    """Return a drill's template. One that was stopped after it had measured something is reported on after the undoing.
+    """Return a drill's template. One that was stopped after it had measured something gets its report at the end.
 
     Args:
         name: of the template.
@@ -87,11 +88,12 @@ def drill_template(
             call(measure, measuring, values={each: f"{{{{inputs.parameters.{each}}}}}" for each in found})
             measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
             call(drill_report, report, artifacts={MEASUREMENT: measured})
-        with Steps(name="afterwards"):
+        # In parallel, because after a Stop, Argo skips later steps of a handler that has inherited a retryStrategy.
+        with Steps(name="afterwards") as afterwards, afterwards.parallel():
             call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
             # What has succeeded has its report. What has failed may have one, too; then this step does nothing. Only
             # workflow.failures could tell, and an expression that Argo cannot read would keep the undo from running.
-            call(drill_late_report, late_report, when="{{workflow.status}} != Succeeded")
+            call(drill_late_report, late_report, when=AFTER_FAILURE)
         preflight_outputs = f"{{{{steps.{preflight.name}.outputs.parameters"
         with Steps(name=name):
             call(preflight, preflighting)

@@ -10,6 +10,7 @@ from steps.game_day.report import game_day_late_report, game_day_report
 from steps.game_day.run import game_day_run
 from steps.game_day.stop import game_day_stop
 from workflows.drills import approval_of, told_folder
+from workflows.overrides import AFTER_FAILURE
 from workflows.pack import WORTH_A_RETRY, call, container, runbook, workflow_parameters
 
 APPROVED = "approved"
@@ -58,8 +59,8 @@ def build() -> WorkflowTemplate:
             call(game_day_report, report)
         with Steps(name="afterwards"):
             # After a success, no drill is left to stop, and the report exists.
-            call(game_day_stop, stop, when="{{workflow.status}} != Succeeded")
-            call(game_day_late_report, late_report, when="{{workflow.status}} != Succeeded")
+            call(game_day_stop, stop, when=AFTER_FAILURE)
+            call(game_day_late_report, late_report, when=AFTER_FAILURE)
         preflight_outputs = "{{steps.game-day-preflight.outputs.parameters"
         with Steps(name="game-day"):
             call(game_day_preflight, preflight)

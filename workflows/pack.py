@@ -32,6 +32,7 @@ from steps.dumps import encryption
 from steps.parameters import Parameter as StepParameter
 from steps.s3 import settings as s3_settings
 from workflows import metrics, sizes
+from workflows.overrides import IndependentTemplate
 from workflows.security import CONFINED, CONTAINER, SCRATCH
 
 IMAGE = f"ghcr.io/tiphys/step:{version('tiphys')}"
@@ -90,7 +91,6 @@ def container(
         environment += [_variable(name, encryption.SECRET, key) for name, key in encryption.VARIABLES.items()]
     retry = None
     if retry_when is not None:
-        # No longest duration: Argo counts it from the first try's start, and would give up on a long step at once.
         backoff = Backoff(duration="2s", factor=IntOrString(root="2"))
         retry = RetryStrategy(limit=IntOrString(root="3"), expression=retry_when, backoff=backoff)
     return Container(
@@ -239,6 +239,8 @@ def runbook(
 ) -> WorkflowTemplate:
     """Return an open WorkflowTemplate; add its templates in a `with` block.
 
+    It inherits no retries or deadlines from Argo's controller (:mod:`workflows.overrides`).
+
     Args:
         name: of the template and of its file.
         title: short, for the Argo UI.
@@ -254,7 +256,7 @@ def runbook(
         deadline_seconds: after which the run is ended; None for never.
     """
     limit = SemaphoreRef(config_map_key_ref=ConfigMapKeySelector(name="tiphys-settings", key="max-concurrent-runs"))
-    return WorkflowTemplate(
+    return IndependentTemplate(
         name=name,
         entrypoint=entrypoint or name,
         on_exit=on_exit,

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 from hera.workflows import CronWorkflow
-from hera.workflows.models import TTLStrategy
+from hera.workflows.models import TTLStrategy, WorkflowTemplateRef
 
 from steps.mysql.innodbcluster import BINLOGS_LABEL
-from steps.schedule_binlogs.step import schedule_binlogs
-from workflows import metrics
-from workflows.pack import LINE, TITLE, container
-from workflows.security import CONFINED
-from workflows.sizes import READING
+from workflows.pack import LINE, TITLE
 
 
 def build() -> CronWorkflow:
     """Return the CronWorkflow: every minute, so the next run is the retry, and only the last one is kept."""
-    with CronWorkflow(
+    return CronWorkflow(
         name="schedule-binlogs",
         schedules=["* * * * *"],
         timezone="UTC",
@@ -25,16 +21,11 @@ def build() -> CronWorkflow:
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=1,
         ttl_strategy=TTLStrategy(seconds_after_completion=86400),
-        entrypoint="schedule-binlogs",
-        service_account_name="tiphys-schedules",
-        metrics=metrics.of_schedule("schedule-binlogs"),
+        workflow_template_ref=WorkflowTemplateRef(name="schedule-binlogs-once"),
         labels={"app.kubernetes.io/part-of": "tiphys"},
         annotations={
             TITLE: "Schedule binlog archives",
             LINE: f"Keeps an archiver running for every cluster labelled `{BINLOGS_LABEL}: on`.",
             "tiphys.dev/cluster-selector": f"{BINLOGS_LABEL}=on",
         },
-        **CONFINED,
-    ) as cron:
-        container(schedule_binlogs, retry_when=None, s3=True, s3_needed=False, size=READING)
-    return cron
+    )

@@ -1,12 +1,39 @@
-"""Schedules of templates that need a cluster: a CronWorkflow names none, so its step finds those that opted in."""
+"""CronWorkflows and their templates.
+
+A CronWorkflow only refers to a WorkflowTemplate, because a controller with `templateReferencing: Strict` runs nothing
+else. It names no cluster, so its step finds those that have opted in.
+"""
 
 from __future__ import annotations
 
-from hera.workflows import CronWorkflow, Parameter
+from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate
+from hera.workflows.models import WorkflowTemplateRef
 
+from steps.declare import StepCommand
 from steps.schedules.start_for_clusters import start_for_clusters
-from workflows.pack import container
-from workflows.security import CONFINED
+from workflows.pack import runbook, workflow_parameters
+
+
+def schedule_template(
+    name: str, command: StepCommand, *, title: str, summary: str, service_account: str
+) -> WorkflowTemplate:
+    """Return an open template for a CronWorkflow; add the container of `command` in a `with` block.
+
+    It holds no lock, and no webhook may start it.
+    """
+    template = runbook(
+        name,
+        title=title,
+        summary=summary,
+        description=f"{summary} A CronWorkflow starts it.",
+        parameters=workflow_parameters([command]),
+        entrypoint=command.name,
+        mutex=None,
+        limited=False,
+        service_account=service_account,
+    )
+    template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+    return template
 
 
 def for_clusters(
@@ -26,7 +53,7 @@ def for_clusters(
     """
     values = {"template": template, "max-age-hours": str(max_age_hours)}
     descriptions = {each.name: each.help for each in start_for_clusters.parameters}
-    with CronWorkflow(
+    return CronWorkflow(
         name=name,
         schedules=[schedule],
         timezone="UTC",
@@ -35,12 +62,8 @@ def for_clusters(
         starting_deadline_seconds=3 * 3600,
         successful_jobs_history_limit=3,
         failed_jobs_history_limit=5,
-        entrypoint="start-for-clusters",
+        workflow_template_ref=WorkflowTemplateRef(name="start-for-clusters"),
         arguments=[Parameter(name=key, value=value, description=descriptions[key]) for key, value in values.items()],
-        service_account_name="tiphys-schedules",
         labels={"app.kubernetes.io/part-of": "tiphys"},
         annotations={"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description},
-        **CONFINED,
-    ) as cron:
-        container(start_for_clusters, timeout="10m", s3=True)
-    return cron
+    )

@@ -6,6 +6,7 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.switch_primary.step import switch_primary
 from steps.undo.step import drill_undo
+from workflows.overrides import AFTER_FAILURE
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MEASURING
 
@@ -34,5 +35,5 @@ def build() -> WorkflowTemplate:
         undo = container(drill_undo, timeout="5m")
         with Steps(name="afterwards"):
             # After a success there is nothing to undo.
-            call(drill_undo, undo, when="{{workflow.status}} != Succeeded", values={"keep-ledger": "false"})
+            call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "false"})
     return template

@@ -135,7 +135,7 @@ def containers(one: Object) -> list[Object]:
         return [value for key, value in spec["jetstream"].items() if key.lower().endswith("containertemplate")]
     if one["kind"] in ("EventSource", "Sensor"):
         return [spec["template"]["container"]]
-    return [template["container"] for template in spec["templates"] if "container" in template]
+    return [template["container"] for template in spec.get("templates", []) if "container" in template]
 
 
 @pytest.mark.parametrize("size", ["single-node", "production"])

@@ -24,9 +24,9 @@ PARAMETER = re.compile(r"workflow\.parameters\.([\w-]+)")
 
 @cache
 def specs() -> dict[str, dict[str, Any]]:
-    """Return the spec of every WorkflowTemplate and CronWorkflow by its name."""
-    made = (manifest for _, _, manifest in built() if manifest["kind"] in ("WorkflowTemplate", "CronWorkflow"))
-    return {manifest["metadata"]["name"]: manifest["spec"].get("workflowSpec", manifest["spec"]) for manifest in made}
+    """Return the spec of every WorkflowTemplate by its name."""
+    made = (manifest for _, _, manifest in built() if manifest["kind"] == "WorkflowTemplate")
+    return {manifest["metadata"]["name"]: manifest["spec"] for manifest in made}
 
 
 def told(name: str) -> list[dict[str, Any]]:

@@ -113,7 +113,7 @@ def test_an_hour_of_a_drills_usual_clients_has_room_where_they_are_counted(name:
 
 
 def test_reap_has_room_for_the_runs_of_a_year() -> None:
-    spec = yaml.load((MANIFESTS / "base/workflows/reap.yaml").read_text(), yaml.CSafeLoader)["spec"]["workflowSpec"]
+    spec = yaml.load((MANIFESTS / "base/workflows/reap-once.yaml").read_text(), yaml.CSafeLoader)["spec"]
     limit = next(each for each in spec["templates"] if each["name"] == "reap")["container"]["resources"]["limits"]
     assert mib(limit["memory"]) >= FIXED_MIB + EXECUTOR_MIB + 5000 * RUN_KIB // 1024
 
@@ -121,7 +121,9 @@ def test_reap_has_room_for_the_runs_of_a_year() -> None:
 @pytest.mark.parametrize("file", sorted((MANIFESTS / "base/workflows").glob("*.yaml")), ids=lambda file: file.stem)
 def test_every_template_of_the_pack_is_confined(file: Path, template: dict[str, Any]) -> None:
     spec = yaml.load(file.read_text(), yaml.CSafeLoader)["spec"]
-    spec = spec.get("workflowSpec", spec)
+    if "workflowSpec" in spec:
+        referenced = file.with_stem(spec["workflowSpec"]["workflowTemplateRef"]["name"])
+        spec = yaml.load(referenced.read_text(), yaml.CSafeLoader)["spec"]
     for key in ("securityContext", "podSpecPatch", "volumes"):
         assert spec[key] == template["spec"][key]
     for each in spec["templates"]:

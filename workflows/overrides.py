@@ -1,0 +1,82 @@
+"""Settings that a template states itself, so that it does not inherit them from Argo's controller.
+
+The controller merges its `workflowDefaults` into every run, and their `templateDefaults` into every template, field by
+field (Argo Workflows, workflow/util/merge.go). An inherited field cannot be unset. It can only be given another value.
+"""
+
+from __future__ import annotations
+
+from hera.workflows import WorkflowTemplate
+from hera.workflows.models import (
+    Backoff,
+    ContinueOn,
+    IntOrString,
+    RetryStrategy,
+    Template,
+    WorkflowLevelArtifactGC,
+    WorkflowSpec,
+)
+from hera.workflows.models import WorkflowTemplate as WorkflowTemplateModel
+
+NO_DEADLINE_SECONDS = 10 * 365 * 86400
+"""Ten years. A deadline of 0 expires at once, and a pod's deadline must fit into 32 bits."""
+
+NO_TIMEOUT = f"{NO_DEADLINE_SECONDS // 3600}h"
+
+AFTER_FAILURE = "{{workflow.status}} != Succeeded"
+"""Condition of an exit handler's step that runs only if the run has failed."""
+
+
+class IndependentTemplate(WorkflowTemplate):
+    """A WorkflowTemplate whose retries and deadlines do not depend on the controller's defaults."""
+
+    def build(self) -> WorkflowTemplateModel:
+        """Return the model, with an explicit value in each field that must not be inherited."""
+        model = super().build()
+        assert isinstance(model, WorkflowTemplateModel)
+        # Hera takes the kind from the name of the class.
+        model = model.model_copy(update={"kind": "WorkflowTemplate"}, deep=True)
+        _override_defaults(model.spec)
+        return model
+
+
+def _override_defaults(spec: WorkflowSpec) -> None:
+    spec.active_deadline_seconds = spec.active_deadline_seconds or NO_DEADLINE_SECONDS
+    # Reports are artifacts, and must outlive their run.
+    spec.artifact_gc = spec.artifact_gc or WorkflowLevelArtifactGC(strategy="Never")
+    for template in spec.templates or []:
+        if template.container:
+            template.retry_strategy = _complete(template.retry_strategy)
+            template.timeout = template.timeout or NO_TIMEOUT
+            template.active_deadline_seconds = template.active_deadline_seconds or IntOrString(root=NO_DEADLINE_SECONDS)
+            template.automount_service_account_token = True
+        elif template.name == spec.on_exit:
+            _protect_exit_handler(template)
+        elif template.steps or template.dag:
+            # An inherited strategy would run all of its steps again, including one that injects a fault.
+            template.retry_strategy = _complete(template.retry_strategy)
+
+
+def _complete(strategy: RetryStrategy | None) -> RetryStrategy:
+    """Return a strategy with all fields that decide on a retry; without a strategy, one that never retries."""
+    if strategy is None:
+        # If the policy rules out a retry, Argo keeps the failure's message. Otherwise it says "No more retries left".
+        strategy = RetryStrategy(limit=IntOrString(root="0"), retry_policy="OnTransientError")
+    policy = strategy.retry_policy or ("Always" if strategy.expression else "OnFailure")
+    backoff = strategy.backoff or Backoff(duration="1s")
+    # Argo counts maxDuration from the start of the first attempt, and ends later attempts when it has passed.
+    backoff = backoff.model_copy(update={"max_duration": backoff.max_duration or NO_TIMEOUT})
+    return strategy.model_copy(update={"retry_policy": policy, "backoff": backoff})
+
+
+def _protect_exit_handler(handler: Template) -> None:
+    """Keep steps that only follow a failure from failing the handler, which an inherited strategy would repeat.
+
+    The handler must not have a retryStrategy, not even with a limit of 0. Argo recognizes its steps by a parent whose
+    name ends in ``.onExit``, and an attempt is named ``.onExit(0)`` (`IsPartOfExitHandler`). After a Stop it would mark
+    them as failed, and after a deadline it would not start them.
+    """
+    for group in handler.steps or []:
+        for step in group.root:
+            if step.when == AFTER_FAILURE:
+                step.continue_on = ContinueOn(failed=True, error=True)

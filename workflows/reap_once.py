@@ -1,0 +1,23 @@
+"""The template of the CronWorkflow `reap`."""
+
+from __future__ import annotations
+
+from hera.workflows import WorkflowTemplate
+
+from steps.reap.step import reap
+from workflows.pack import container
+from workflows.scheduled import schedule_template
+from workflows.sizes import READING
+
+
+def build() -> WorkflowTemplate:
+    """Return the template."""
+    with schedule_template(
+        "reap-once",
+        reap,
+        title="Reap once",
+        summary="Cleans up after runs that could not do it themselves.",
+        service_account="tiphys-reap",
+    ) as template:
+        container(reap, timeout="5m", size=READING)
+    return template

@@ -1,0 +1,25 @@
+"""The template of the CronWorkflow `schedule-binlogs`."""
+
+from __future__ import annotations
+
+from hera.workflows import WorkflowTemplate
+
+from steps.schedule_binlogs.step import schedule_binlogs
+from workflows import metrics
+from workflows.pack import container
+from workflows.scheduled import schedule_template
+from workflows.sizes import READING
+
+
+def build() -> WorkflowTemplate:
+    """Return the template."""
+    with schedule_template(
+        "schedule-binlogs-once",
+        schedule_binlogs,
+        title="Schedule binlog archives once",
+        summary="Starts missing archivers and replaces outdated ones.",
+        service_account="tiphys-schedules",
+    ) as template:
+        template.metrics = metrics.of_schedule("schedule-binlogs")
+        container(schedule_binlogs, retry_when=None, s3=True, s3_needed=False, size=READING)
+    return template

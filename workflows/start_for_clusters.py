@@ -1,0 +1,22 @@
+"""The template of the CronWorkflows that back up, verify and prune."""
+
+from __future__ import annotations
+
+from hera.workflows import WorkflowTemplate
+
+from steps.schedules.start_for_clusters import start_for_clusters
+from workflows.pack import container
+from workflows.scheduled import schedule_template
+
+
+def build() -> WorkflowTemplate:
+    """Return the template."""
+    with schedule_template(
+        "start-for-clusters",
+        start_for_clusters,
+        title="Start for clusters",
+        summary="Starts a run for every cluster that has opted in.",
+        service_account="tiphys-schedules",
+    ) as template:
+        container(start_for_clusters, timeout="10m", s3=True)
+    return template
