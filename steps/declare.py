@@ -18,6 +18,7 @@ codes of :mod:`steps.errors`.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import functools
 import os
@@ -42,6 +43,10 @@ SCRATCH_VOLUME = "tiphys-scratch"
 """Name of the emptyDir that is /tmp in a step's pod."""
 INTERNAL = ("namespace", "workflow")
 """Options that the templates fill in from the workflow itself; they are never parameters of a template."""
+TERMINATION_LOG = Path("/dev/termination-log")
+"""File that the kubelet mounts into each container. Argo shows its content as the message of a failed step."""
+MAX_REASON_LENGTH = 1000
+"""Characters. The kubelet keeps only the last 4,096 bytes, and a reason begins with its cause."""
 
 
 def outputs_folder() -> Path:
@@ -133,6 +138,14 @@ class StepCommand(click.Command):
     function: Callable[..., Any]
     outputs: type | None
 
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Parse the options, and record an invalid one as the reason of the failure."""
+        try:
+            return super().parse_args(ctx, args)
+        except click.UsageError as error:
+            _record_reason(error.format_message())
+            raise
+
     @property
     def parameters(self) -> list[Parameter]:
         """The options that a caller of the workflow may set, in the order in which they are declared."""
@@ -178,6 +191,7 @@ def _run(name: str, function: Callable[..., Any], values: dict[str, Any]) -> Non
     try:
         outputs = function(**values)
     except StepError as error:
+        _record_reason(str(error))
         write_outputs(error.outputs)
         seconds = round(time.monotonic() - started, 3)
         failure = {
@@ -191,11 +205,22 @@ def _run(name: str, function: Callable[..., Any], values: dict[str, Any]) -> Non
             click.echo(f"Error: {error}", err=True)
         sys.exit(error.exit_code)
     except Exception as error:
+        _record_reason(f"{type(error).__name__}: {error}")
         log("step-crashed", error=type(error).__name__, message=str(error))
         traceback.print_exc()
         sys.exit(1)
     write_outputs(outputs)
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
+
+
+def _record_reason(reason: str) -> None:
+    """Write the container's termination message. Outside a pod the file does not exist, and is not created."""
+    line = " ".join(reason.split())
+    if len(line) > MAX_REASON_LENGTH:
+        line = f"{line[:MAX_REASON_LENGTH]}..."
+    with contextlib.suppress(OSError), TERMINATION_LOG.open("r+", encoding="utf-8", errors="replace") as file:
+        file.write(line)
+        file.truncate()
 
 
 def printable_outputs(outputs: Any) -> dict[str, str]:

@@ -115,10 +115,10 @@ def run_rows(workflows: Sequence[Object], limit: int, now: datetime | None = Non
 
 
 def _template_of(workflow: Object) -> str:
-    """Return the name of a run's template, or of the schedule that started it."""
+    """Return the name of the schedule that started a run, or else of its template."""
     reference = (workflow["spec"].get("workflowTemplateRef") or {}).get("name")
     labels = workflow["metadata"].get("labels") or {}
-    return str(reference or labels.get("workflows.argoproj.io/cron-workflow") or "")
+    return str(labels.get("workflows.argoproj.io/cron-workflow") or reference or "")
 
 
 def template_list(rows: Sequence[dict[str, str]]) -> list[str]:

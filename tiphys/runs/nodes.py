@@ -14,6 +14,8 @@ __all__ = ["ENDED", "nodes_of", "outputs_of", "supplied_parameters", "suspended_
 
 Object = dict[str, Any]
 _CHILD_FAILED = re.compile(r"child '(.+)' failed")
+_NOT_RETRIED = ("retryStrategy.", "No more retries left")
+"""Messages of a Retry node that hide why its last attempt failed."""
 
 
 @dataclass(frozen=True)
@@ -58,23 +60,25 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
     shown.sort(key=lambda node: (node.get("startedAt") or "9", order[node["id"]]))
     steps: list[Row] = []
 
-    def add(parent: str, depth: int) -> None:
+    def add(parents: set[str], depth: int) -> None:
         for node in shown:
-            if (node.get("boundaryID") or "") == parent and node["id"] != parent:
+            if (node.get("boundaryID") or "") in parents and node["id"] not in parents:
                 steps.append(_row(workflow, nodes, node, depth, now))
-                add(node["id"], depth + 1)
+                # The steps of a retried steps template belong to its attempts, which are not shown.
+                add({node["id"], *attempts.intersection(node.get("children") or [])}, depth + 1)
 
-    add("", 0)
+    add({""}, 0)
     return steps
 
 
 def pod_name(workflow: Object, node: Object) -> str:
-    """Return the name of a node's pod, as Argo makes it (pod names version 2), or "" if it has none."""
+    """Return the name of a node's pod, as Argo makes it, or "" if it has none."""
     if node.get("type") != "Pod":
         return ""
     name, identity = workflow["metadata"]["name"], str(node["id"])
-    if identity == name:
-        return str(name)
+    name_format = (workflow["metadata"].get("annotations") or {}).get("workflows.argoproj.io/pod-name-format")
+    if identity == name or name_format == "v1":
+        return identity
     return f"{name}-{node.get('templateName', '')}-{identity.rpartition('-')[2]}"
 
 
@@ -83,10 +87,13 @@ def _row(workflow: Object, nodes: dict[str, Object], node: Object, depth: int, n
     if node.get("type") == "Retry":
         tries = len(node.get("children") or [])
         last = next((nodes[key] for key in reversed(node.get("children") or []) if key in nodes), node)
-    if node.get("type") == "Suspend" and phase == "Running":
+    if last.get("type") == "Suspend" and last.get("phase") == "Running":
         phase = "Suspended"
     message = str(node.get("message") or (last.get("message") if phase not in ("Succeeded",) else "") or "")
-    if last is not node and phase in ("Failed", "Error") and message.startswith("retryStrategy."):
+    if phase == "Failed" and last.get("phase") == "Succeeded":
+        # After a Stop, Argo 4.1 fails a Retry node even if its attempt has succeeded.
+        phase, message = "Succeeded", ""
+    if last is not node and phase in ("Failed", "Error") and message.startswith(_NOT_RETRIED):
         message = str(last.get("message") or message)
     if phase == "Suspended":
         message = waits_for(workflow)

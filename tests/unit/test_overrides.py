@@ -1,0 +1,161 @@
+"""The rendered templates under the defaults and restrictions of an Argo controller that someone else configures."""
+
+from functools import cache
+from pathlib import Path
+
+import click
+import pytest
+import yaml
+from click.testing import CliRunner
+from engine_simulation import End, Play, World
+
+from steps import declare
+from steps.errors import Refused
+from tiphys.runs.following import tree
+from tiphys.runs.logs import steps_with_pods
+from tiphys.runs.nodes import pod_name, rows
+
+MANIFESTS = Path(__file__).parents[2] / "manifests/base"
+YEAR = 365 * 86400
+RETRY = {"limit": 2, "retryPolicy": "Always"}
+# Argo Workflows 4.1.2, allowedUserOverrideFields in workflow/util/merge.go.
+ALLOWED_IF_STRICT = {
+    *("arguments", "entrypoint", "shutdown", "suspend", "activeDeadlineSeconds", "priority", "ttlStrategy", "podGC"),
+    *("volumeClaimGC", "archiveLogs", "workflowMetadata", "workflowTemplateRef", "metrics", "artifactGC"),
+}
+
+
+@cache
+def manifests(kind):
+    found = (yaml.load(file.read_text(), yaml.CSafeLoader) for file in sorted(MANIFESTS.glob("*/*.yaml")))
+    return {one["metadata"]["name"]: one for one in found if one["kind"] == kind}
+
+
+def play(template, ends, defaults=None, **values):
+    """Run a template with a controller's templateDefaults; `ends` says how the pods of a step end."""
+    world = World(limits={"tiphys/ConfigMap/tiphys-settings/max-concurrent-runs": 4})
+    world.manifests = list(manifests("WorkflowTemplate").values())
+    parameters = [{"name": name, "value": value} for name, value in {"cluster": "demo", **values}.items()]
+    spec = {"workflowTemplateRef": {"name": template}, "arguments": {"parameters": parameters}}
+    workflow = {"kind": "Workflow", "spec": {**spec, "templateDefaults": defaults or {}}}
+    return Play(world, workflow, lambda node, pod: ends.get(pod["spec"]["containers"][0]["command"][1], End())).go()
+
+
+def drill(defaults=None, approval="false", **ends):
+    preflight = End(outputs={"go": "true", "needs-approval": approval})
+    ends = {"drill-preflight": preflight, **{f"drill-{name}": end for name, end in ends.items()}}
+    return play("failover-drill", ends, defaults, fault="crash")
+
+
+def started(run):
+    return [view.pod["spec"]["containers"][0]["command"][1] for view in run.pods.values()]
+
+
+@pytest.mark.parametrize("name", manifests("WorkflowTemplate"))
+def test_a_template_inherits_no_retry_and_no_deadline(name):
+    spec = manifests("WorkflowTemplate")[name]["spec"]
+    assert YEAR < spec["activeDeadlineSeconds"] < 2**31
+    for template in spec["templates"]:
+        if "container" in template:
+            assert template["timeout"] and template["activeDeadlineSeconds"] > YEAR
+        if template["name"] == spec.get("onExit"):
+            # Seen on Argo 4.1.2: with any strategy here, a Stop marks the handler's steps as failed.
+            assert "retryStrategy" not in template
+        elif "suspend" not in template:
+            strategy = template["retryStrategy"]
+            assert strategy["retryPolicy"] and strategy["backoff"]["maxDuration"]
+            assert strategy["limit"] == "0" or ("container" in template and strategy["expression"])
+
+
+@pytest.mark.parametrize("failing", [{"report": End(20)}, {"measure": End(143, deleted=True)}])
+def test_a_failed_drill_injects_once_under_default_retries(failing):
+    run = drill({"retryStrategy": RETRY}, **failing, **{"late-report": End(1)})
+    for _ in range(10):
+        run.wait(60)
+    assert run.phase == "Failed"
+    assert sorted(started(run)) == sorted(set(started(run))) and "drill-measure" in started(run)
+
+
+def test_a_temporary_failure_is_retried_whatever_the_default_policy():
+    defaults = {"retryStrategy": {"retryPolicy": "OnError", "backoff": {"duration": "1s", "maxDuration": "1s"}}}
+    run = play("backup", {"backup": End(75)}, defaults)
+    for _ in range(5):
+        run.wait(60)
+    assert run.phase == "Failed" and started(run) == ["backup"] * 4
+
+
+@pytest.mark.parametrize(("name", "values"), [("restore", {"backup": "b"}), ("archive-binlogs", {})])
+def test_a_default_deadline_does_not_end_a_long_step(name, values):
+    run = play(name, {name: None}, {"activeDeadlineSeconds": 60, "timeout": "1m"}, **values)
+    (view,) = run.pods.values()
+    assert view.pod["spec"]["activeDeadlineSeconds"] > YEAR and run.wait(YEAR).phase == "Running"
+
+
+def test_schedules_and_sensors_start_only_what_strict_allows():
+    specs = [one["spec"]["workflowSpec"] for one in manifests("CronWorkflow").values()]
+    for sensor in manifests("Sensor").values():
+        specs += [one["template"]["k8s"]["source"]["resource"]["spec"] for one in sensor["spec"]["triggers"]]
+    assert len(specs) > 6
+    for spec in specs:
+        assert set(spec) <= ALLOWED_IF_STRICT and spec["workflowTemplateRef"]["name"] in manifests("WorkflowTemplate")
+
+
+def test_steps_below_retry_nodes_are_shown_once_and_in_place():
+    run = drill(report=End(20)).workflow
+    assert [(row.depth, row.name, row.phase) for row in rows(run)] == [
+        (0, "wf", "Failed"),
+        (1, "drill-preflight", "Succeeded"),
+        (1, "approval", "Skipped"),
+        (1, "drill", "Failed"),
+        (2, "drill-measure", "Succeeded"),
+        (2, "drill-report", "Failed"),
+        (0, "onExit", "Succeeded"),
+        (1, "drill-undo", "Succeeded"),
+        (1, "drill-late-report", "Succeeded"),
+    ]
+    assert "drill-report: main: Error (exit code 20)" in str(tree(run, {}).label)
+    assert [name for name, _, _ in steps_with_pods(run, "drill-measure")] == ["drill-measure"]
+
+
+def test_a_form_below_a_retry_node_is_shown_as_suspended():
+    (form,) = (row for row in rows(drill({"retryStrategy": RETRY}, "true").workflow) if row.name == "form")
+    assert form.phase == "Suspended" and "tiphys resume wf -p approve=YES|NO" in form.message
+
+
+def test_a_step_that_succeeded_is_shown_so_although_a_stop_failed_its_retry_node():
+    run = drill()
+    run.node(".onExit[0].drill-undo").update(phase="Failed", message="Stopped with strategy 'Stop'")
+    assert [(row.phase, row.message) for row in rows(run.workflow) if row.name == "drill-undo"] == [("Succeeded", "")]
+
+
+def test_pods_are_named_by_node_id_if_the_controller_uses_version_1_names():
+    run = {"metadata": {"name": "wf", "annotations": {"workflows.argoproj.io/pod-name-format": "v1"}}}
+    assert pod_name(run, {"type": "Pod", "id": "wf-123", "templateName": "backup"}) == "wf-123"
+
+
+@declare.step("fail")
+@declare.option("--how", type=click.Choice(["refuse", "crash", "long", "not"]))
+def fail(how: str) -> None:
+    if how != "not":
+        raise {"refuse": Refused("No quorum.\nWait."), "crash": KeyError("x"), "long": Refused("é" * 9000)}[how]
+
+
+@pytest.mark.parametrize(
+    ("how", "reason"),
+    [
+        ("refuse", "No quorum. Wait."),
+        ("crash", "KeyError: 'x'"),
+        ("long", "é" * 1000 + "..."),
+        ("other", "Invalid value for '--how': 'other' is not one of 'refuse', 'crash', 'long', 'not'."),
+        ("not", ""),
+    ],
+    ids=range(5),
+)
+def test_a_failed_step_writes_its_reason_as_the_termination_message(how, reason, tmp_path, monkeypatch):
+    file = tmp_path / "termination-log"
+    monkeypatch.setattr(declare, "TERMINATION_LOG", file)
+    outside_a_pod = CliRunner().invoke(fail, [f"--how={how}"])
+    assert not file.exists()
+    file.touch()
+    assert CliRunner().invoke(fail, [f"--how={how}"]).exit_code == outside_a_pod.exit_code
+    assert file.read_text() == reason
