@@ -7,7 +7,7 @@ from steps.game_day.plan import Entry, child_name
 from steps.game_day.state import State
 from steps.kube.client import Kube, Object
 from steps.kube.errors import Conflict, NotFound
-from steps.kube.workflows import is_over, phase_of
+from steps.kube.workflows import instance_labels, is_over, phase_of
 from steps.log import log
 from steps.mysql.innodbcluster import GAME_DAY_LABEL
 
@@ -20,7 +20,7 @@ OWNER_UID = "tiphys.dev/game-day-uid"
 TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
 
 
-def manifest(state: State, uid: str, number: int, entry: Entry) -> Object:
+def manifest(state: State, uid: str, number: int, entry: Entry, parent: Object | None = None) -> Object:
     """Return the Workflow of a drill.
 
     The game day's Workflow does not own it while it runs: deleting the owner would delete the drill in the middle of a
@@ -31,6 +31,7 @@ def manifest(state: State, uid: str, number: int, entry: Entry) -> Object:
         uid: of the game day's Workflow.
         number: of the drill.
         entry: the drill.
+        parent: the game day's Workflow, whose controller also runs the drill.
     """
     parameters = {**entry.given, "cluster": state.cluster}
     if entry.template == "failover-drill":
@@ -41,6 +42,7 @@ def manifest(state: State, uid: str, number: int, entry: Entry) -> Object:
         "tiphys.dev/cluster": state.cluster,
         "tiphys.dev/template": entry.template,
         LABEL: state.game_day,
+        **instance_labels(parent),
     }
     return {
         "apiVersion": "argoproj.io/v1alpha1",

@@ -186,7 +186,7 @@ class GameDay:
         uid = str(parent["metadata"]["uid"]) if parent else state.game_day
         child = state.children.get(number)
         if child is None:
-            workflow = drill_runs.start(self._kube, drill_runs.manifest(state, uid, number, entry))
+            workflow = drill_runs.start(self._kube, drill_runs.manifest(state, uid, number, entry, parent))
             child = state.children[number] = DrillRun(
                 str(workflow["metadata"]["name"]), str(workflow["metadata"]["uid"])
             )

@@ -18,6 +18,15 @@ OVER = ("Succeeded", "Failed", "Error")
 FAILED = ("Failed", "Error")
 """Those of one that has ended badly: also where only its exit handler has."""
 
+INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
+"""A controller with an instance ID runs only Workflows with this label; one without an ID runs only the others."""
+
+
+def instance_labels(source: Object | None) -> dict[str, str]:
+    """Return the label that assigns a new run to the same controller as `source`: a template, a schedule or a run."""
+    labels = ((source or {}).get("metadata") or {}).get("labels") or {}
+    return {INSTANCE_LABEL: labels[INSTANCE_LABEL]} if INSTANCE_LABEL in labels else {}
+
 
 def phase_of(workflow: Object) -> str:
     """Return a run's phase, empty before the controller has seen it."""

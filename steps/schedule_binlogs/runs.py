@@ -15,6 +15,7 @@ from steps.health.binlog_status import BinlogStatus
 from steps.kube.client import Kube, Object
 from steps.kube.errors import NotFound
 from steps.kube.pods import name_of
+from steps.kube.workflows import instance_labels
 from steps.log import log
 from steps.schedules.start_for_clusters import (
     ARCHIVE,
@@ -118,6 +119,8 @@ class ClusterRuns:
             stored = (run.get("status") or {}).get("storedWorkflowTemplateSpec")
             if stored and _images(stored) != _images(template["spec"]):
                 self._remove(run, "another version of Tiphys is installed")
+            elif instance_labels(run) != instance_labels(template):
+                self._remove(run, "it belongs to another Argo instance")
         if self._running(ARCHIVE):
             return
         # Owned by the template, so that it ends with the installation, however that is removed.

@@ -21,6 +21,7 @@ from steps.dumps.catalog import FAIL, PASS, Backup, Catalog, parse_time, read_ca
 from steps.errors import BadParameters, StepError, Temporary
 from steps.kube.client import Kube, Object
 from steps.kube.errors import Conflict
+from steps.kube.workflows import INSTANCE_LABEL, instance_labels
 from steps.log import log
 from steps.mysql.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
 from steps.parameters import NAMESPACE_NAME, OBJECT_NAME
@@ -145,6 +146,7 @@ def new_workflow(template: Object, cluster: Object, day: str) -> Object:
         TRIGGER_LABEL: "schedule",
         CLUSTER_LABEL: target,
         TEMPLATE_LABEL: name,
+        **instance_labels(template),
     }
     return {
         "apiVersion": "argoproj.io/v1alpha1",
@@ -203,7 +205,8 @@ def create_run(kube: Kube, run: Object) -> int:
     except Conflict:
         there = kube.get("workflows", name)
         marks = there["metadata"].get("labels") or {}
-        if any(marks.get(label) != value for label, value in run["metadata"]["labels"].items()):
+        wanted = run["metadata"]["labels"]
+        if any(marks.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
             # A webhook's caller chooses the end of a run's name: it must not make an occasion go by in silence.
             raise ScheduleProblem(
                 f"this day's run was not started: there is a run {name} that no schedule made "

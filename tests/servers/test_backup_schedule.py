@@ -20,6 +20,7 @@ from steps.errors import BadParameters, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.kube.errors import Unreachable
+from steps.kube.workflows import INSTANCE_LABEL
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster
 from steps.s3.bucket import Bucket
 from steps.schedules import start_for_clusters as schedule
@@ -118,6 +119,13 @@ def test_each_cluster_that_opted_in_gets_one_run_a_day(kube: Kube, asked: list[t
     assert {p["name"]: p["value"] for p in spec["arguments"]["parameters"]} == {"cluster": "shop", "dry-run": "false"}
     spec = made["verify-backup-shop-20261120"]["spec"]
     assert {p["name"]: p["value"] for p in spec["arguments"]["parameters"]} == {"cluster": "shop", "backup": "latest"}
+
+
+def test_a_run_gets_the_instance_id_of_its_template(kube: Kube) -> None:
+    kube.create("innodbclusters", cluster("shop"))
+    kube.patch("workflowtemplates", "backup", {"metadata": {"labels": {INSTANCE_LABEL: "dba"}}})
+    assert kube.get("workflows", run("backup").runs)["metadata"]["labels"][INSTANCE_LABEL] == "dba"
+    assert INSTANCE_LABEL not in kube.get("workflows", run("verify-backup").runs)["metadata"]["labels"]
 
 
 def test_one_that_cannot_be_started_fails_loudly_and_hinders_no_other(kube: Kube) -> None:
@@ -256,8 +264,9 @@ def test_the_schedule_names_no_cluster_and_never_overlaps(name: str) -> None:
     assert (spec["concurrencyPolicy"], spec["timezone"], spec["startingDeadlineSeconds"]) == ("Forbid", "UTC", 10800)
     assert [p["name"] for p in spec["workflowSpec"]["arguments"]["parameters"]] == ["template", "max-age-hours"]
     assert spec["workflowSpec"]["arguments"]["parameters"][0]["value"] == CRONS[name]
-    assert spec["workflowSpec"]["serviceAccountName"] == "tiphys-schedules"
-    assert "synchronization" not in spec["workflowSpec"], "it would hold the place that its own runs wait for"
+    template = built(spec["workflowSpec"]["workflowTemplateRef"]["name"])["spec"]
+    assert template["serviceAccountName"] == "tiphys-schedules"
+    assert "synchronization" not in template, "it would hold the place that its own runs wait for"
     assert not_honoured({f"{name}.yaml": made}) == []
 
 
@@ -269,8 +278,8 @@ def test_every_account_of_a_template_exists_and_may_report_and_do_something() ->
     from tiphys.rendering import built as all_built
 
     for _, module, made in all_built():
-        if made["kind"] in ("WorkflowTemplate", "CronWorkflow"):
-            account = made["spec"].get("workflowSpec", made["spec"])["serviceAccountName"]
+        if made["kind"] == "WorkflowTemplate":
+            account = made["spec"]["serviceAccountName"]
             assert may(account, "POST", "/apis/argoproj.io/v1alpha1/namespaces/x/workflowtaskresults"), module
             assert may(account, "GET", "/apis/mysql.oracle.com/v2/namespaces/x/innodbclusters"), module
 
@@ -316,6 +325,7 @@ def test_every_template_that_changes_a_cluster_holds_its_lock() -> None:
     from tiphys.rendering import built as all_built
 
     free = {"check-cluster", "verify-backup"}
+    free |= {"reap-once", "check-all-clusters-once", "schedule-binlogs-once", "start-for-clusters"}
     # Both start runs that hold the cluster's: who held it meanwhile would wait for himself.
     own = {
         "archive-binlogs": "binlogs-{{workflow.parameters.cluster}}",

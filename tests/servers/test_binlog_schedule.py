@@ -18,6 +18,7 @@ from steps.dumps.catalog import FAIL, Verification, finished_backups
 from steps.errors import Temporary
 from steps.health.binlog_status import binlog_status
 from steps.kube import client
+from steps.kube.workflows import INSTANCE_LABEL
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster
 from steps.s3.bucket import Bucket
@@ -106,6 +107,14 @@ def test_another_version_replaces_the_archiver(schedule):
     spec["templates"][0]["container"]["image"] += "-next"
     schedule.kube.patch("workflowtemplates", "archive-binlogs", {"spec": spec})
     assert schedule.tick() == schedule.runs() != [old]
+
+
+def test_another_instance_id_replaces_the_archiver(schedule):
+    (old,) = schedule.tick()
+    schedule.kube.patch("workflowtemplates", "archive-binlogs", {"metadata": {"labels": {INSTANCE_LABEL: "dba"}}})
+    (new,) = schedule.tick()
+    assert schedule.runs() == [new] != [old] and schedule.tick() == []
+    assert schedule.kube.get("workflows", new)["metadata"]["labels"][INSTANCE_LABEL] == "dba"
 
 
 def test_only_a_valid_annotation_replaces_the_archiver(schedule):

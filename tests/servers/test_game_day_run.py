@@ -25,7 +25,7 @@ from steps.game_day.stop import finalize
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.kube.errors import NotFound
-from steps.kube.workflows import is_over
+from steps.kube.workflows import INSTANCE_LABEL, is_over
 from steps.s3.bucket import Bucket
 
 Object = dict[str, Any]
@@ -154,6 +154,13 @@ def steady(kube: Kube, cluster: str) -> ClusterStatus:
 def game_day(kube: Kube, bucket: Bucket, drills: str, told: Callable[[], str] = lambda: "", **rules: Any) -> GameDay:
     known = state.load(bucket, "gd") or state.State("gd", "tiphys", "demo", state.now(), plan.read(drills))
     return GameDay(kube, bucket, known, Rules(**rules), told, rules.pop("looking", steady))
+
+
+def test_a_drill_gets_the_instance_id_of_its_game_day(kube: Kube, bucket: Bucket, argo: Callable[..., Argo]) -> None:
+    kube.patch("workflows", "gd", {"metadata": {"labels": {INSTANCE_LABEL: "dba"}}})
+    argo()
+    game_day(kube, bucket, "switchover").run()
+    assert kube.get("workflows", "gd-01-switchover")["metadata"]["labels"][INSTANCE_LABEL] == "dba"
 
 
 def test_drills_run_one_after_the_other_and_are_kept(

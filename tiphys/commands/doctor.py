@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 import sys
 from dataclasses import replace
+from itertools import chain
 from typing import IO, TYPE_CHECKING
 
 import click
 
-from tiphys.commands.install import installation_options, parse_s3_options, s3_options
+from tiphys.commands.install import installation_options, instance_option, parse_s3_options, s3_options
 
 if TYPE_CHECKING:
     from tiphys.install.kube import Kube
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 @click.option(
     "--overlay", "overlays", multiple=True, metavar="NAME", help="Also check what this overlay needs; repeatable."
 )
+@instance_option
 @s3_options
 @installation_options
 def doctor(
@@ -31,6 +33,7 @@ def doctor(
     s3_region: str,
     s3_ca: IO[str] | None,
     s3_keys: str,
+    instance_id: str = "",
 ) -> None:
     """Check whether a cluster has all that Tiphys needs.
 
@@ -39,8 +42,8 @@ def doctor(
 
     Exit code: 0 all is well, 30 warnings, 31 errors.
     """
+    from tiphys.install import check_argo, findings, instance, pack
     from tiphys.install import doctor as checks
-    from tiphys.install import findings, pack
 
     s3 = parse_s3_options(s3_bucket, s3_endpoint, s3_region, s3_ca, s3_keys)
     saved = pack.load_saved_options(kube)
@@ -48,9 +51,12 @@ def doctor(
     host, allow = saved.host or pack.EXAMPLE_HOST, saved.allow or (pack.EXAMPLE_RANGE,)
     repository = saved.repository or pack.EXAMPLE_REPOSITORY
     options = replace(saved, overlays=overlays or saved.overlays, host=host, allow=allow, repository=repository)
-    objects = pack.load(options, kube.namespace).objects
+    # An installation by Kustomize has no saved options.
+    installed = instance.installed(kube)
+    instance_id = instance.choose(instance_id, saved.instance_id or instance.id_of(installed))
+    objects = pack.load(replace(options, instance_id=instance_id), kube.namespace).objects
     results = []
-    for result in checks.examine(kube, objects, s3):
+    for result in chain(checks.examine(kube, objects, s3), check_argo.check_installed(installed, instance_id)):
         results.append(result)
         if not as_json:
             click.echo("\n".join(result.lines()))

@@ -43,6 +43,14 @@ def installation_options(function: Callable[..., Any]) -> Callable[..., Any]:
     return command
 
 
+instance_option = click.option(
+    "--instance-id",
+    metavar="ID",
+    default="",
+    help="Instance ID of the Argo Workflows controller; `none` removes it. [default: as before]",
+)
+
+
 def s3_options(function: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options for the S3 bucket that keeps reports and backups."""
     for option in (
@@ -116,6 +124,7 @@ def parse_s3_options(bucket: str, endpoint: str, region: str, ca: IO[str] | None
     default="",
     help="Secret to pull the step image with; `none` removes it. [default: as before]",
 )
+@instance_option
 @s3_options
 @click.option("--force-conflicts", is_flag=True, help="Overwrite fields that others have set.")
 @click.option("--skip-checks", is_flag=True, help="Skip the checks of `tiphys doctor`.")
@@ -143,6 +152,7 @@ def install(
     skip_checks: bool,
     then_wait: bool,
     timeout: float,
+    instance_id: str = "",
 ) -> None:
     """Install Tiphys in a cluster, or upgrade it to this version.
 
@@ -155,7 +165,9 @@ def install(
     refuse_local(kube)
     started_at = time.monotonic()
     s3 = parse_s3_options(s3_bucket, s3_endpoint, s3_region, s3_ca, s3_keys)
-    requested = pack.InstallOptions(overlays, host, allow, repository, step_image=step_image, pull_secret=pull_secret)
+    requested = pack.InstallOptions(
+        overlays, host, allow, repository, step_image=step_image, pull_secret=pull_secret, instance_id=instance_id
+    )
     options = _merge_options(kube, requested, s3)
     loaded = pack.load(options, kube.namespace)
     objects = loaded.objects
@@ -210,7 +222,7 @@ def refuse_local(kube: Kube) -> None:
 
 def _merge_options(kube: Kube, requested: InstallOptions, s3: S3 | None) -> InstallOptions:
     """Return the requested options; those that were left out are as at the last install."""
-    from tiphys.install import images, pack
+    from tiphys.install import images, instance, pack
 
     saved = pack.load_saved_options(kube)
     overlays = requested.overlays
@@ -227,6 +239,7 @@ def _merge_options(kube: Kube, requested: InstallOptions, s3: S3 | None) -> Inst
         _s3_port(kube, s3),
         requested.step_image or saved.step_image,
         "" if requested.pull_secret == images.NONE else requested.pull_secret or saved.pull_secret,
+        instance.choose(requested.instance_id, saved.instance_id),
     )
 
 

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from tiphys.runs.api import Cluster, Object, address
-from tiphys.runs.arguments import errors_by_rules, scheduled, workflow
+from steps.kube.workflows import instance_labels
+from tiphys.runs.api import Cluster, Object, address, is_internal
+from tiphys.runs.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.nodes import phase_of
 
@@ -88,7 +89,7 @@ def submit(
         raise ToolError(
             f"{name!r} is not a valid name: use at most 63 of a-z, 0-9 and -, with no - at the start or end"
         )
-    labels = {"tiphys.dev/trigger": "submit"}
+    labels = {"tiphys.dev/trigger": "submit", **instance_labels(schedule or cluster.template(template))}
     if schedule is not None:
         manifest = scheduled(schedule, values, name=name, labels=labels)
     else:
@@ -306,17 +307,28 @@ def _check_parameters(
 
     values = _parse_parameters(pairs)
     if template is None:
-        names = sorted(one["metadata"]["name"] for one in cluster.list("workflowtemplates"))
+        names = sorted(one["metadata"]["name"] for one in cluster.list("workflowtemplates") if not is_internal(one))
         raise ToolError(f"name a template: {', '.join(names) or 'there are none'}. `tiphys templates` describes them")
     if schedule is not None:
         template = str(schedule["metadata"]["name"])
-        definition = {"metadata": {"name": template}, "spec": schedule["spec"]["workflowSpec"]}
+        definition = {"metadata": {"name": template}, "spec": _scheduled_spec(cluster, schedule)}
     else:
         definition = cluster.template(template)
     rules = rules_by_parameter(definition)
     if errors := errors_by_rules(definition, values, rules):
         raise ToolError("; ".join(errors))
     return template, values, rules
+
+
+def _scheduled_spec(cluster: Cluster, schedule: Object) -> Object:
+    """Return the spec that a CronWorkflow runs: its own, or its template's with the CronWorkflow's parameters."""
+    spec: Object = schedule["spec"]["workflowSpec"]
+    reference = spec.get("workflowTemplateRef")
+    if not reference or reference.get("clusterScope"):
+        return spec
+    template = cluster.template(reference["name"])
+    parameters = {one["name"]: one for one in [*declared(template), *declared({"spec": spec})]}
+    return {**template["spec"], "arguments": {"parameters": list(parameters.values())}}
 
 
 def _print_object(run: Object, output: str | None, sentence: str) -> None:

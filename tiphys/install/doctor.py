@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 from tiphys.install import (
+    argo_config,
+    check_argo,
     check_cluster,
     check_controllers,
     check_events,
@@ -14,6 +17,7 @@ from tiphys.install import (
     check_rights,
     check_s3,
     check_settings,
+    instance,
     upstream,
 )
 from tiphys.install.credentials import S3
@@ -34,12 +38,18 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None) -> Iterator[Findin
     yield check_cluster.kubernetes(kube)
     yield check_rights.check(kube, objects)
     controllers = {part.word: check_controllers.find_controllers(kube, part) for part in upstream.ALL}
+    workflows = controllers[upstream.WORKFLOWS.word]
+    configs = argo_config.read_all(kube, workflows)
+    instance_id = instance.id_of(objects)
+    if own := argo_config.responsible(configs, kube.namespace, instance_id):
+        controllers[upstream.WORKFLOWS.word] = replace(workflows, workloads=[(own.workload, own.container)])
     for part in upstream.ALL:
         kinds = check_cluster.kinds(kube, part)
         yield kinds
         # Without its kinds it is not installed, and that was said.
         if not kinds.blocks:
             yield check_controllers.check(kube, part, controllers[part.word])
+    yield from check_argo.check(kube, configs, instance_id, seen_all=not workflows.spaces)
     yield from check_settings.requeue_time(controllers[upstream.WORKFLOWS.word])
     yield from check_settings.bus_version(kube, controllers[upstream.EVENTS.word], objects)
     yield check_cluster.storage_class(kube)

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import tiphys
-from tiphys.install import applyset, images, kustomize
+from tiphys.install import applyset, images, instance, kustomize
 from tiphys.install.kube import Kube
 from tiphys.install.order import sort_key
 from tiphys.runs.errors import ToolError
@@ -59,6 +59,7 @@ class InstallOptions:
         s3_port: of the S3 server, which the steps must reach; 0 where it is not known.
         step_image: repository of the step image; "" for ours.
         pull_secret: name of the Secret that it is pulled with; "" without one.
+        instance_id: of the Argo Workflows controller; "" if it has none.
     """
 
     overlays: tuple[str, ...] = DEFAULT
@@ -68,12 +69,18 @@ class InstallOptions:
     s3_port: int = 0
     step_image: str = ""
     pull_secret: str = ""
+    instance_id: str = ""
 
     def remembered(self) -> dict[str, str]:
         """Return the options as data of the installation's ConfigMap."""
         values = {"overlays": ",".join(self.overlays), "host": self.host, "allow": ",".join(self.allow)}
         image = "" if self.step_image == images.STEP else self.step_image
-        optional = {"repository": self.repository, "step-image": image, "pull-secret": self.pull_secret}
+        optional = {
+            "repository": self.repository,
+            "step-image": image,
+            "pull-secret": self.pull_secret,
+            "instance-id": self.instance_id,
+        }
         return values | {key: value for key, value in optional.items() if value}
 
     @classmethod
@@ -91,6 +98,7 @@ class InstallOptions:
             data.get("repository", ""),
             step_image=data.get("step-image", ""),
             pull_secret=data.get("pull-secret", ""),
+            instance_id=data.get("instance-id", ""),
         )
 
 
@@ -153,6 +161,7 @@ def load(options: InstallOptions, namespace: str) -> Pack:
         if one["kind"] == "NetworkPolicy" and options.s3_port:
             _open_port(one, options.s3_port)
     objects = images.adapt(objects, options.step_image, options.pull_secret)
+    objects = instance.assign(objects, options.instance_id)
     return Pack(version("tiphys"), namespace, sorted(objects, key=sort_key))
 
 

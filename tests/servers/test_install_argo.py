@@ -1,0 +1,161 @@
+"""The instance ID and the checks of Argo's configuration, against the local API server."""
+
+import json
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+from test_install_checks import MERGE, deployment, put
+from test_install_local import install, run
+from test_install_local import kube as kube
+from test_install_local import settings as settings
+
+from steps.kube.workflows import INSTANCE_LABEL
+from steps.mysql.innodbcluster import ClusterRequest, new_cluster
+from tiphys.install import argo_config, check_argo, check_controllers, instance, pack, upstream
+from tiphys.runs.errors import Forbidden
+
+ROOT = Path(__file__).parents[2]
+
+
+@pytest.fixture
+def controller(kube):
+    """Return a function that adds a controller with the given ConfigMap data."""
+    made = []
+
+    def add(data, name=argo_config.DEFAULT_CONFIG_MAP, *args):
+        workload = deployment(f"argo-{len(made)}", "quay.io/argoproj/workflow-controller:v4.1.2", 1, None, *args)
+        config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
+        put(kube, workload)
+        kube.create(config_map)
+        made.extend([workload, config_map])
+
+    yield add
+    for one in made:
+        kube.delete(one)
+
+
+def check(kube, instance_id="", seen_all=True):
+    configs = argo_config.read_all(kube, check_controllers.find_controllers(kube, upstream.WORKFLOWS))
+    return list(check_argo.check(kube, configs, instance_id, seen_all=seen_all))
+
+
+def defaults(spec):
+    return {"workflowDefaults": f"spec:\n  {spec}\n"}
+
+
+@pytest.mark.parametrize(
+    ("data", "expected"),
+    [
+        ({}, "ok argo-config"),
+        ({"workflowRestrictions": "templateReferencing: Strict\n", "parallelism": "6"}, "ok argo-config"),
+        (defaults("{retryStrategy: {limit: 2}, activeDeadlineSeconds: 60}"), "ok argo-config"),
+        ({"config": "workflowRestrictions:\n  templateReferencing: Secure\n"}, "warning argo-secure"),
+        ({"initlessPod": "enabled: true\n"}, "error argo-initless-pods"),
+        ({"initlessPod": "enabled: false\n"}, "ok argo-config"),
+        ({"namespace": "other"}, "error argo-config"),
+        ({"namespaceParallelism": "1", "parallelism": "50"}, "error argo-parallelism"),
+        ({"parallelism": "3"}, "warning argo-parallelism"),
+        (defaults("retryStrategy: {}"), "warning argo-retries"),
+        (defaults("templateDefaults: {retryStrategy: {retryPolicy: Always}}"), "warning argo-retries"),
+        (defaults("templateDefaults: {serviceAccountName: argo}"), "error argo-account"),
+        (defaults("ttlStrategy: {secondsAfterSuccess: 5}"), "warning argo-ttl"),
+        (defaults("podGC: {strategy: OnPodCompletion}"), "warning argo-pod-gc"),
+        (defaults("podDisruptionBudget: {minAvailable: 9999}"), "warning argo-pod-budget"),
+        (defaults("synchronization: {semaphores: [{database: {key: all}}]}"), "warning argo-locks"),
+        ({"config": "a: ["}, "warning argo-config"),
+        ({"config": "text"}, "warning argo-config"),
+    ],
+)
+def test_a_setting_that_cannot_be_overridden_is_reported_with_a_fix(kube, controller, data, expected):
+    controller(data)
+    (finding,) = check(kube)
+    assert f"{finding.level} {finding.check}" == expected
+    assert bool(finding.fix) == (finding.level != "ok")
+
+
+def test_archivers_count_against_the_limit_in_the_namespace_label(kube, controller):
+    controller({"namespaceParallelism": "50"})
+    cluster = kube.apply(new_cluster("shop", ClusterRequest(1, 0, binlogs="on")))
+
+    def label(value):
+        patch = {"metadata": {"labels": {check_argo.PARALLELISM_LABEL: value}}}
+        kube.call("PATCH", "/api/v1/namespaces/tiphys", patch, content_type=MERGE)
+
+    label("2")
+    (finding,) = check(kube)
+    label(None)
+    kube.delete(cluster)
+    assert finding.level == "error" and "archivers keep 1" in finding.text
+    assert finding.fix[0].endswith("parallelism-limit=7")
+
+
+def test_the_controller_with_the_same_instance_id_is_checked(kube, controller):
+    controller({"instanceID": "ci", "initlessPod": "enabled: true\n"}, "ci", "--configmap=ci")
+    controller({"config": "instanceID: dba\n"}, "dba", "--configmap", "dba")
+    assert [one.text for one in check(kube, "dba")] == ["ConfigMap tiphys/dba, instance ID dba"]
+    (finding,) = check(kube)
+    assert finding.blocks and finding.fix == ("install with --instance-id ci or --instance-id dba",)
+    (finding,) = check(kube, seen_all=False)
+    assert finding.level == "warning" and not finding.blocks
+
+
+def test_an_unreadable_configuration_is_only_a_warning(kube, controller, monkeypatch):
+    controller({"instanceID": "ci"})
+    call = kube.call
+
+    def without_config_maps(method, path, *rest, **more):
+        if "/configmaps/" in path and method == "GET":
+            raise Forbidden("not allowed")
+        return call(method, path, *rest, **more)
+
+    monkeypatch.setattr(kube, "call", without_config_maps)
+    (finding,) = check(kube)
+    assert finding.level == "warning" and "you may not read it" in finding.text and not finding.blocks
+
+
+def test_an_instance_id_reaches_all_that_starts_runs_and_is_kept_until_removed(kube, controller):
+    def ids():
+        return {(one["kind"], each) for one in instance.installed(kube) for each in instance.ids_of(one)}
+
+    def submitted(*words):
+        return json.loads(run("submit", *words, "--dry-run", "-o", "json").stdout)
+
+    def instance_findings():
+        findings = json.loads(run("doctor", "--json", code=31).stdout)["findings"]
+        return [one["text"] for one in findings if one["check"] == check_argo.INSTANCE]
+
+    controller({"instanceID": "dba"})
+    assert "install with --instance-id dba" in run("install", "--no-wait", code=1).output
+    assert "not a valid label value" in install("--instance-id", "a b", code=1)
+    assert ids() == set()
+
+    install("--instance-id", "dba")
+    assert "No change" in install()
+    assert ids() == {("WorkflowTemplate", "dba"), ("CronWorkflow", "dba"), ("Sensor", "dba")}
+    for words in (("backup", "-p", "cluster=demo"), ("reap",), ("nightly-backup", "-p", "max-age-hours=5")):
+        assert submitted(*words)["metadata"]["labels"][INSTANCE_LABEL] == "dba"
+    assert "is not an integer" in run("submit", "nightly-backup", "-p", "max-age-hours=x", code=1).output
+    assert instance_findings() == []
+
+    patch = {"metadata": {"labels": {INSTANCE_LABEL: None}}}
+    kube.call("PATCH", f"{kube.cluster.argo('cronworkflows')}/reap", patch, content_type=MERGE)
+    assert [text.partition(":")[0] for text in instance_findings()] == ["CronWorkflow/reap"]
+
+    install("--instance-id", "none")
+    assert {each for _, each in ids()} == {""}
+    assert INSTANCE_LABEL not in submitted("reap")["metadata"]["labels"]
+
+
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+def test_the_documented_kustomization_sets_the_instance_id_everywhere(tmp_path):
+    snippet = re.search(r"^    labels:\n(?:     .*\n)+", (ROOT / "docs/install.md").read_text(), re.MULTILINE)[0]
+    shutil.copytree(pack.folder(), tmp_path / "manifests")
+    kustomization = {"resources": ["manifests/overlays/github"], **yaml.safe_load(snippet)}
+    (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))
+    text = subprocess.run(["kubectl", "kustomize", tmp_path], capture_output=True, text=True, check=True).stdout
+    ids = {(one["kind"], each) for one in yaml.load_all(text, yaml.CSafeLoader) for each in instance.ids_of(one)}
+    assert ids == {("WorkflowTemplate", "dba"), ("CronWorkflow", "dba"), ("Sensor", "dba")}

@@ -1,0 +1,109 @@
+"""Reads the configuration of Argo Workflows controllers from their ConfigMaps."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import yaml
+
+from tiphys.install.check_controllers import Controllers, watched_namespaces
+from tiphys.install.kube import Kube
+from tiphys.runs.errors import Forbidden, NotFound
+
+Object = dict[str, Any]
+
+DEFAULT_CONFIG_MAP = "workflow-controller-configmap"
+
+
+@dataclass(frozen=True)
+class ArgoConfig:
+    """The configuration of one controller.
+
+    Attributes:
+        workload: the controller's Deployment or StatefulSet.
+        container: the container that runs it.
+        name: the ConfigMap's name.
+        values: the parsed settings; empty if they cannot be read.
+        problem: why they cannot be read, or "".
+    """
+
+    workload: Object
+    container: Object
+    name: str
+    values: Object
+    problem: str = ""
+
+    @property
+    def namespace(self) -> str:
+        """Return the namespace of the controller and its ConfigMap."""
+        return str(self.workload["metadata"]["namespace"])
+
+    @property
+    def instance_id(self) -> str:
+        """Return the controller's instance ID, or ""."""
+        return str(self.get("instanceID") or "")
+
+    def get(self, path: str) -> Any:
+        """Return the setting at a dotted path, or None."""
+        value: Any = self.values
+        for key in path.split("."):
+            value = value.get(key) if isinstance(value, dict) else None
+        return value
+
+    def watches(self, namespace: str) -> bool:
+        """Tell whether the controller runs Workflows of a namespace; its arguments win over the setting `namespace`."""
+        watched = watched_namespaces(self.container, self.namespace) or {self.get("namespace") or namespace}
+        return namespace in watched
+
+
+def read_all(kube: Kube, controllers: Controllers) -> list[ArgoConfig]:
+    """Return the configuration of each controller, in the same order."""
+    return [_read(kube, workload, container) for workload, container in controllers.workloads]
+
+
+def responsible(configs: list[ArgoConfig], namespace: str, instance_id: str) -> ArgoConfig | None:
+    """Return the controller that is known to run a namespace's Workflows with an instance ID, or None."""
+    readable = (config for config in configs if not config.problem)
+    return next((one for one in readable if one.watches(namespace) and one.instance_id == instance_id), None)
+
+
+def parse(data: Mapping[str, str]) -> Object:
+    """Return the settings in a ConfigMap: one document under `config`, or one key each (Argo, config/controller.go).
+
+    Raises:
+        yaml.YAMLError: a value is not valid YAML, or `config` is not a mapping.
+    """
+    if "config" not in data:
+        return {key: yaml.safe_load(text) for key, text in data.items()}
+    values = yaml.safe_load(data["config"]) or {}
+    if not isinstance(values, dict):
+        raise yaml.YAMLError("the key config is not a mapping")
+    return values
+
+
+def _read(kube: Kube, workload: Object, container: Object) -> ArgoConfig:
+    name = _config_map_name(container)
+    values: Object = {}
+    problem = ""
+    try:
+        path = f"/api/v1/namespaces/{workload['metadata']['namespace']}/configmaps/{name}"
+        values = parse(kube.call("GET", path).get("data") or {})
+    except Forbidden:
+        problem = "you may not read it"
+    except NotFound:
+        problem = "it does not exist"
+    except yaml.YAMLError:
+        problem = "it is not valid YAML"
+    return ArgoConfig(workload, container, name, values, problem)
+
+
+def _config_map_name(container: Object) -> str:
+    arguments = [*(container.get("command") or []), *(container.get("args") or [])]
+    for argument, following in zip(arguments, [*arguments[1:], ""], strict=False):
+        option, _, value = argument.partition("=")
+        if option == "--configmap":
+            return str(value or following)
+    variables = {one["name"]: one.get("value") for one in container.get("env") or []}
+    return str(variables.get("ARGO_CONFIGMAP") or DEFAULT_CONFIG_MAP)

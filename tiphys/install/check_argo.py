@@ -1,0 +1,157 @@
+"""Checks the settings of Argo's controller that the templates cannot override (see :mod:`workflows.overrides`)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+from steps.mysql.innodbcluster import BINLOGS_LABEL
+from tiphys.install import argo_config, instance
+from tiphys.install.argo_config import ArgoConfig
+from tiphys.install.findings import ERROR, OK, WARNING, Finding
+from tiphys.install.kube import Kube, display_name
+from tiphys.runs.errors import Forbidden, NotFound
+
+Object = dict[str, Any]
+
+CONFIG, INSTANCE = "argo-config", "argo-instance-id"
+PARALLELISM_LABEL = "workflows.argoproj.io/parallelism-limit"
+"""Label of a namespace that replaces the controller's `namespaceParallelism`."""
+SPARE_SLOTS = 6
+"""Workflows besides the archivers: four runbooks, as `max-concurrent-runs` allows by default, and two schedules."""
+SHORT_TTL_SECONDS = 3600
+
+_DEFAULTS = "workflowDefaults.spec"
+_HARMFUL = (
+    (
+        "argo-initless-pods",
+        ERROR,
+        "initlessPod.enabled",
+        "no step can start, because the templates patch the containers init and wait",
+    ),
+    (
+        "argo-account",
+        ERROR,
+        f"{_DEFAULTS}.templateDefaults.serviceAccountName",
+        "steps run with that ServiceAccount instead of their own",
+    ),
+    (
+        "argo-locks",
+        WARNING,
+        f"{_DEFAULTS}.synchronization.semaphores",
+        "each binlog archiver holds that semaphore permanently, and a game day holds it while its drills run",
+    ),
+    (
+        "argo-pod-budget",
+        WARNING,
+        f"{_DEFAULTS}.podDisruptionBudget",
+        "archivers and other steps can block the drain of a node",
+    ),
+    (
+        "argo-pod-gc",
+        WARNING,
+        f"{_DEFAULTS}.podGC.strategy",
+        "`tiphys logs` cannot show the logs of steps whose pods were deleted",
+    ),
+)
+"""Check, level, setting and effect of the settings that do harm whenever they are set."""
+
+
+def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: bool) -> Iterator[Finding]:
+    """Yield the problems of the controller that would run the installation, or that there are none.
+
+    Args:
+        kube: the cluster.
+        configs: of all controllers that were found.
+        instance_id: the installation's, or "".
+        seen_all: whether all namespaces could be searched for controllers.
+    """
+    config = argo_config.responsible(configs, kube.namespace, instance_id)
+    if config is None:
+        yield from _no_controller(kube.namespace, configs, instance_id, seen_all)
+        return
+    findings = [*_settings(config), *_parallelism(kube, config)]
+    suffix = f", instance ID {instance_id}" if instance_id else ""
+    yield from findings or [Finding(CONFIG, OK, f"ConfigMap {config.namespace}/{config.name}{suffix}")]
+
+
+def check_installed(installed: list[Object], instance_id: str) -> Iterator[Finding]:
+    """Yield an error if installed objects start runs with another instance ID, as after an incomplete patch."""
+    if names := [display_name(one) for one in installed if instance.ids_of(one) - {instance_id}]:
+        shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
+        text = f"{shown}: expected runs with {_describe(instance_id)}; other runs stay Pending"
+        fix = (f"run `tiphys install --instance-id {instance_id or instance.NONE}`; for Kustomize see docs/install.md",)
+        yield Finding(INSTANCE, ERROR, text, fix)
+
+
+def _no_controller(namespace: str, configs: list[ArgoConfig], instance_id: str, seen_all: bool) -> Iterator[Finding]:
+    watching = [config for config in configs if config.watches(namespace)]
+    if unread := [config for config in watching if config.problem]:
+        text = f"ConfigMap {unread[0].namespace}/{unread[0].name} was not checked: {unread[0].problem}"
+        fix = ("ask Argo's administrator to run `tiphys doctor`; if the controller has an instanceID, install with it",)
+        yield Finding(CONFIG, WARNING, text, fix)
+    elif watching:
+        ids = sorted({config.instance_id for config in watching})
+        text = (
+            f"runs would stay Pending: they have {_describe(instance_id)}, but Argo's controller has "
+            f"{' or '.join(map(_describe, ids))}"
+        )
+        fix = (f"install with {' or '.join(f'--instance-id {each or instance.NONE}' for each in ids)}",)
+        yield Finding(INSTANCE, ERROR if seen_all else WARNING, text, fix, blocks=seen_all)
+    elif limited := [config for config in configs if config.get("namespace") not in (None, "", namespace)]:
+        text = f"Argo runs only Workflows of namespace {limited[0].get('namespace')}, not {namespace}"
+        yield Finding(CONFIG, ERROR, text, _fix(limited[0], "remove the setting namespace"))
+
+
+def _settings(config: ArgoConfig) -> Iterator[Finding]:
+    for name, level, path, effect in _HARMFUL:
+        if config.get(path):
+            yield Finding(name, level, f"{path} is set: {effect}", _fix(config, "remove it"))
+    if config.get("workflowRestrictions.templateReferencing") == "Secure":
+        text = "templateReferencing is Secure: an upgrade of Tiphys fails all active runs, without their cleanup"
+        fix = ("upgrade only while `tiphys runs` shows nothing active but archivers, which restart by themselves",)
+        yield Finding("argo-secure", WARNING, text, (*fix, *_fix(config, "or set it to Strict")))
+    strategies = [config.get(f"{_DEFAULTS}.{path}") for path in ("templateDefaults.retryStrategy", "retryStrategy")]
+    inherited = next((strategy for strategy in strategies if isinstance(strategy, dict)), None)
+    if inherited is not None and inherited.get("limit") is None:
+        text = "the default retryStrategy has no limit: a cleanup that keeps failing never releases its cluster's lock"
+        yield Finding("argo-retries", WARNING, text, _fix(config, "add a limit"))
+    ttls = [config.get(f"{_DEFAULTS}.ttlStrategy.secondsAfter{end}") for end in ("Completion", "Success", "Failure")]
+    if short := [ttl for ttl in ttls if isinstance(ttl, int) and ttl < SHORT_TTL_SECONDS]:
+        text = f"the default ttlStrategy deletes runs after {min(short)} s; `tiphys report` cannot find them afterwards"
+        yield Finding("argo-ttl", WARNING, text, _fix(config, f"raise it to at least {SHORT_TTL_SECONDS}"))
+
+
+def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
+    limits = {name: str(config.get(name)) for name in ("parallelism", "namespaceParallelism")}
+    with suppress(Forbidden, NotFound):
+        labels = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}")["metadata"].get("labels") or {}
+        if PARALLELISM_LABEL in labels:
+            limits = {"parallelism": limits["parallelism"], PARALLELISM_LABEL: labels[PARALLELISM_LABEL]}
+    numbers = [(int(value), name) for name, value in limits.items() if value.isdecimal() and int(value) > 0]
+    if not numbers:
+        return
+    limit, name = min(numbers)
+    archivers = 0
+    with suppress(Forbidden, NotFound):
+        archivers = len(kube.cluster.list("innodbclusters", f"{BINLOGS_LABEL}=on"))
+    needed = archivers + SPARE_SLOTS
+    if limit >= needed:
+        return
+    # A game day waits for its drills, so it needs two slots.
+    level = ERROR if limit - archivers < 2 else WARNING
+    effect = "game days or all runs wait forever" if level == ERROR else "backups and cleanups may have to wait"
+    text = f"{name} allows {limit} Workflows at once, and binlog archivers keep {archivers} of them: {effect}"
+    fix: tuple[str, ...] = (f"kubectl label --overwrite namespace {kube.namespace} {PARALLELISM_LABEL}={needed}",)
+    if name != PARALLELISM_LABEL:
+        fix = _fix(config, f"raise it to at least {needed}")
+    yield Finding("argo-parallelism", level, text, fix)
+
+
+def _fix(config: ArgoConfig, action: str) -> tuple[str, ...]:
+    return (f"{action}: kubectl -n {config.namespace} edit configmap {config.name}",)
+
+
+def _describe(instance_id: str) -> str:
+    return f"the instance ID {instance_id}" if instance_id else "no instance ID"
