@@ -63,8 +63,8 @@ def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: 
 
     Args:
         kube: the cluster.
-        configs: of all controllers that were found.
-        instance_id: the installation's, or "".
+        configs: the configurations of all controllers that were found.
+        instance_id: the instance ID of the installation, or "".
         seen_all: whether all namespaces could be searched for controllers.
     """
     config = argo_config.responsible(configs, kube.namespace, instance_id)

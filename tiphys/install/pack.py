@@ -59,7 +59,7 @@ class InstallOptions:
         s3_port: of the S3 server, which the steps must reach; 0 where it is not known.
         step_image: repository of the step image; "" for ours.
         pull_secret: name of the Secret that it is pulled with; "" without one.
-        instance_id: of the Argo Workflows controller; "" if it has none.
+        instance_id: the ID of the Argo Workflows controller; "" if it has none.
     """
 
     overlays: tuple[str, ...] = DEFAULT
