@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from hera.workflows import Container, Parameter, Step, Steps, Suspend, WorkflowTemplate
-from hera.workflows.models import Affinity, EnvVar, SuppliedValueFrom, ValueFrom
+from hera.workflows.models import Affinity, ContinueOn, EnvVar, SuppliedValueFrom, ValueFrom
 
 from steps.declare import StepCommand
 from steps.drills.approval import drill_approval
@@ -31,6 +31,11 @@ from workflows.pack import (
 )
 from workflows.sizes import MEASURING, READING
 
+_SUCCEEDED_WITHOUT_UNDO = (
+    "{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded "
+    "&& {{steps.drill-undo.status}} != Skipped"
+)
+
 
 def drill_template(
     name: str,
@@ -46,7 +51,7 @@ def drill_template(
     preflight_options: dict[str, Any] | None = None,
     **options: Any,
 ) -> WorkflowTemplate:
-    """Return a drill's template. One that was stopped after it had measured something gets its report at the end.
+    """Return a drill's template. One that was stopped after it had measured something is reported on after the undoing.
 
     Args:
         name: of the template.
@@ -88,12 +93,16 @@ def drill_template(
             call(measure, measuring, values={each: f"{{{{inputs.parameters.{each}}}}}" for each in found})
             measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
             call(drill_report, report, artifacts={MEASUREMENT: measured})
-        # In parallel, because after a Stop, Argo skips later steps of a handler that has inherited a retryStrategy.
-        with Steps(name="afterwards") as afterwards, afterwards.parallel():
-            call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
+        with Steps(name="afterwards"):
+            # After a Stop, Argo marks this step as failed if the handler has inherited a retryStrategy. The report must
+            # still follow, and not run in parallel: the measuring pod may still be saving its measurement.
+            undoing = call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
+            undoing.continue_on = ContinueOn(failed=True, error=True)
             # What has succeeded has its report. What has failed may have one, too; then this step does nothing. Only
             # workflow.failures could tell, and an expression that Argo cannot read would keep the undo from running.
             call(drill_late_report, late_report, when=AFTER_FAILURE)
+            # A drill that cannot be undone must not succeed.
+            call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
         preflight_outputs = f"{{{{steps.{preflight.name}.outputs.parameters"
         with Steps(name=name):
             call(preflight, preflighting)

@@ -139,7 +139,7 @@ def test_nothing_is_made_where_there_is_a_report_or_nothing_to_report(bucket: Bu
 def test_the_exit_handler_undoes_first_and_without_the_bucket() -> None:
     spec = build().to_dict()["spec"]
     templates = {each["name"]: each for each in spec["templates"]}
-    ((undo, late),) = templates[spec["onExit"]]["steps"]
+    (undo,), (late,), _ = templates[spec["onExit"]]["steps"]
     assert undo["template"] == "drill-undo"
     assert undo["when"] == "{{workflow.parameters.dry-run}} != true", "a dry run changes nothing"
     assert late["template"] == "drill-late-report" and late["when"] == "{{workflow.status}} != Succeeded"

@@ -69,11 +69,17 @@ def test_a_template_inherits_no_retry_and_no_deadline(name):
 
 @pytest.mark.parametrize("failing", [{"report": End(20)}, {"measure": End(143, deleted=True)}])
 def test_a_failed_drill_injects_once_under_default_retries(failing):
-    run = drill({"retryStrategy": RETRY}, **failing, **{"late-report": End(1)})
+    run = drill({"retryStrategy": RETRY}, **failing, **{"undo": End(1), "late-report": End(1)})
     for _ in range(10):
         run.wait(60)
     assert run.phase == "Failed"
     assert sorted(started(run)) == sorted(set(started(run))) and "drill-measure" in started(run)
+
+
+def test_a_drill_that_passes_fails_only_if_it_cannot_be_undone():
+    assert drill().phase == "Succeeded" and started(drill()).count("drill-undo") == 1
+    assert drill(undo=End(1)).phase == "Failed"
+    assert play("failover-drill", {}, fault="crash", **{"dry-run": "true"}).node(".onExit")["phase"] == "Succeeded"
 
 
 def test_a_temporary_failure_is_retried_whatever_the_default_policy():
@@ -112,6 +118,7 @@ def test_steps_below_retry_nodes_are_shown_once_and_in_place():
         (0, "onExit", "Succeeded"),
         (1, "drill-undo", "Succeeded"),
         (1, "drill-late-report", "Succeeded"),
+        (1, "drill-undo-again", "Skipped"),
     ]
     assert "drill-report: main: Error (exit code 20)" in str(tree(run, {}).label)
     assert [name for name, _, _ in steps_with_pods(run, "drill-measure")] == ["drill-measure"]
