@@ -53,7 +53,7 @@ class ArgoConfig:
         return value
 
     def watches(self, namespace: str) -> bool:
-        """Return whether the controller runs Workflows of a namespace; its arguments win over the setting `namespace`."""
+        """Return whether the controller runs Workflows of a namespace; arguments win over the ConfigMap."""
         watched = watched_namespaces(self.container, self.namespace) or {self.get("namespace") or namespace}
         return namespace in watched
 
