@@ -16,6 +16,7 @@ resources:
   - sensors/runbooks.yaml
   - workflows/archive-binlogs.yaml
   - workflows/backup.yaml
+  - workflows/check-all-clusters-once.yaml
   - workflows/check-all-clusters.yaml
   - workflows/check-cluster.yaml
   - workflows/daily-prune-backups.yaml
@@ -26,13 +27,16 @@ resources:
   - workflows/nightly-backup.yaml
   - workflows/node-drain-drill.yaml
   - workflows/prune-backups.yaml
+  - workflows/reap-once.yaml
   - workflows/reap.yaml
   - workflows/restore.yaml
   - workflows/rolling-restart.yaml
   - workflows/scale-cluster.yaml
+  - workflows/schedule-binlogs-once.yaml
   - workflows/schedule-binlogs.yaml
   - workflows/set-config.yaml
   - workflows/set-topology.yaml
+  - workflows/start-for-clusters.yaml
   - workflows/start-game-days.yaml
   - workflows/switch-primary.yaml
   - workflows/upgrade-cluster.yaml

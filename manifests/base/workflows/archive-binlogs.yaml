@@ -16,6 +16,7 @@ metadata:
     app.kubernetes.io/part-of: tiphys
     tiphys.dev/internal: "true"
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -23,6 +24,8 @@ spec:
       - name: max-lag-seconds
         description: Seconds within which a committed transaction is in S3. Less means more and smaller objects.
         value: "10"
+  artifactGC:
+    strategy: Never
   entrypoint: archive-binlogs
   metrics:
     prometheus:
@@ -55,6 +58,8 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
       name: archive-binlogs
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -206,8 +211,11 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

@@ -15,6 +15,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -46,6 +47,8 @@ spec:
       - name: memory
         description: Memory for the step, in MiB. If that is little, it uses fewer connections and smaller uploads.
         value: "256"
+  artifactGC:
+    strategy: Never
   entrypoint: backup
   metrics:
     prometheus:
@@ -112,6 +115,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: backup
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -295,8 +300,11 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

@@ -17,6 +17,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -67,6 +68,8 @@ spec:
       - name: timeout-seconds
         description: Seconds to wait until all members are ONLINE and all Routers are ready.
         value: "600"
+  artifactGC:
+    strategy: Never
   entrypoint: deploy-cluster
   metrics:
     prometheus:
@@ -100,6 +103,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: deploy-cluster
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -198,8 +203,11 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

@@ -17,6 +17,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -102,6 +103,8 @@ spec:
       - name: abort-write-downtime-seconds
         description: 'Abort: stop the drill if no write is acknowledged for this many seconds. 0: four times max-write-downtime-seconds, but at least 120 s; no limit if the fault is an outage.'
         value: "0"
+  artifactGC:
+    strategy: Never
   entrypoint: failover-drill
   metrics:
     prometheus:
@@ -199,6 +202,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: drill-preflight
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -359,10 +364,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "5m"
     - name: drill-measure
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -539,9 +548,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) == 75
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: drill-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--keep-ledger={{inputs.parameters.keep-ledger}}"
@@ -659,10 +673,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "15m"
     - name: drill-late-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args: []
         command:
@@ -818,10 +836,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "5m"
     - name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -859,10 +881,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "5m"
     - name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--approve={{inputs.parameters.approve}}"
@@ -892,6 +918,12 @@ spec:
       inputs:
         parameters:
           - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       timeout: "1m"
     - name: approval-form
       inputs:
@@ -911,6 +943,12 @@ spec:
       suspend:
         duration: "2h"
     - name: approval
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: form
             template: approval-form
@@ -921,6 +959,12 @@ spec:
                   value: '{{steps.form.outputs.parameters.approve}}'
             template: drill-approval
     - name: drill
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: drill-measure
             arguments:
@@ -980,12 +1024,33 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
                   value: '{{workflow.parameters.keep-ledger}}'
+            continueOn:
+              error: true
+              failed: true
             template: drill-undo
             when: '{{workflow.parameters.dry-run}} != true'
         - - name: drill-late-report
+            continueOn:
+              error: true
+              failed: true
             template: drill-late-report
             when: '{{workflow.status}} != Succeeded'
+        - - name: drill-undo-again
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: '{{workflow.parameters.keep-ledger}}'
+            template: drill-undo
+            when: '{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
     - name: failover-drill
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: drill-preflight
             arguments:

@@ -17,6 +17,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -63,6 +64,8 @@ spec:
       - name: regression-floor-seconds
         description: A difference of fewer seconds than this is no regression.
         value: "1"
+  artifactGC:
+    strategy: Never
   entrypoint: game-day
   metrics:
     prometheus:
@@ -148,6 +151,8 @@ spec:
       - name: game-day-{{workflow.parameters.cluster}}
   templates:
     - name: game-day-preflight
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -207,10 +212,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "5m"
     - name: game-day-run
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -361,9 +370,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "1"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "20"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: game-day-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -552,10 +566,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: game-day-stop
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -594,10 +612,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "15m"
     - name: game-day-late-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -767,10 +789,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--approve={{inputs.parameters.approve}}"
@@ -800,6 +826,12 @@ spec:
       inputs:
         parameters:
           - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       timeout: "1m"
     - name: approval-form
       inputs:
@@ -819,6 +851,12 @@ spec:
       suspend:
         duration: "2h"
     - name: approval
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: form
             template: approval-form
@@ -832,6 +870,12 @@ spec:
       inputs:
         parameters:
           - name: approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: game-day-run
             arguments:
@@ -868,6 +912,9 @@ spec:
     - name: afterwards
       steps:
         - - name: game-day-stop
+            continueOn:
+              error: true
+              failed: true
             template: game-day-stop
             when: '{{workflow.status}} != Succeeded'
         - - name: game-day-late-report
@@ -883,9 +930,18 @@ spec:
                   value: '{{workflow.parameters.regression-percent}}'
                 - name: regression-floor-seconds
                   value: '{{workflow.parameters.regression-floor-seconds}}'
+            continueOn:
+              error: true
+              failed: true
             template: game-day-late-report
             when: '{{workflow.status}} != Succeeded'
     - name: game-day
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: game-day-preflight
             arguments:

@@ -14,6 +14,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -36,6 +37,8 @@ spec:
           - "true"
           - "false"
         value: "false"
+  artifactGC:
+    strategy: Never
   entrypoint: load-sample-data
   metrics:
     prometheus:
@@ -69,6 +72,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: load-sample-data
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -145,8 +150,11 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

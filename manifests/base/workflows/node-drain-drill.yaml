@@ -18,6 +18,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -133,6 +134,8 @@ spec:
       - name: abort-write-downtime-seconds
         description: 'Abort: stop the drill if no write is acknowledged for this many seconds. 0: four times max-write-downtime-seconds, but at least 120 s; no limit if the fault is an outage.'
         value: "0"
+  artifactGC:
+    strategy: Never
   entrypoint: node-drain-drill
   metrics:
     prometheus:
@@ -230,6 +233,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: drain-preflight
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -401,10 +406,13 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "5m"
     - name: drain-measure
+      activeDeadlineSeconds: 315360000
       affinity:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -414,6 +422,7 @@ spec:
                     operator: NotIn
                     values:
                       - '{{inputs.parameters.node}}'
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -602,9 +611,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) == 75
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: drill-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--keep-ledger={{inputs.parameters.keep-ledger}}"
@@ -722,10 +736,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "15m"
     - name: drill-late-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args: []
         command:
@@ -881,10 +899,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "5m"
     - name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -922,10 +944,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "5m"
     - name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--approve={{inputs.parameters.approve}}"
@@ -955,6 +981,12 @@ spec:
       inputs:
         parameters:
           - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       timeout: "1m"
     - name: approval-form
       inputs:
@@ -974,6 +1006,12 @@ spec:
       suspend:
         duration: "2h"
     - name: approval
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: form
             template: approval-form
@@ -987,6 +1025,12 @@ spec:
       inputs:
         parameters:
           - name: node
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: drain-measure
             arguments:
@@ -1058,12 +1102,33 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
                   value: '{{workflow.parameters.keep-ledger}}'
+            continueOn:
+              error: true
+              failed: true
             template: drill-undo
             when: '{{workflow.parameters.dry-run}} != true'
         - - name: drill-late-report
+            continueOn:
+              error: true
+              failed: true
             template: drill-late-report
             when: '{{workflow.status}} != Succeeded'
+        - - name: drill-undo-again
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: '{{workflow.parameters.keep-ledger}}'
+            template: drill-undo
+            when: '{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
     - name: node-drain-drill
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: drain-preflight
             arguments:

@@ -18,6 +18,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -46,6 +47,8 @@ spec:
           - "true"
           - "false"
         value: "true"
+  artifactGC:
+    strategy: Never
   entrypoint: prune-backups
   metrics:
     prometheus:
@@ -79,6 +82,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: prune-backups
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -256,8 +261,11 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

@@ -14,6 +14,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -45,6 +46,8 @@ spec:
       - name: timeout-seconds
         description: Seconds to wait for each server that is added or removed.
         value: "900"
+  artifactGC:
+    strategy: Never
   entrypoint: scale-cluster
   metrics:
     prometheus:
@@ -78,6 +81,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: scale-cluster
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -162,8 +167,11 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

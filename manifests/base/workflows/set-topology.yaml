@@ -19,6 +19,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -46,6 +47,8 @@ spec:
           - "true"
           - "false"
         value: "false"
+  artifactGC:
+    strategy: Never
   entrypoint: topology
   metrics:
     prometheus:
@@ -73,6 +76,8 @@ spec:
   serviceAccountName: tiphys-runbooks
   templates:
     - name: set-topology
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -156,12 +161,17 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       synchronization:
         mutexes:
           - name: cluster-{{workflow.parameters.cluster}}
+      timeout: "87600h"
     - name: topology-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -197,8 +207,10 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       synchronization:
         mutexes:
           - name: cluster-{{workflow.parameters.cluster}}
@@ -218,6 +230,12 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
             template: topology-undo
     - name: topology
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: set-topology
             arguments:

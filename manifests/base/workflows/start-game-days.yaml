@@ -14,6 +14,9 @@ metadata:
     app.kubernetes.io/part-of: tiphys
     tiphys.dev/internal: "true"
 spec:
+  activeDeadlineSeconds: 315360000
+  artifactGC:
+    strategy: Never
   entrypoint: start-game-days
   podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
   securityContext:
@@ -28,6 +31,8 @@ spec:
       - name: start-game-days
   templates:
     - name: start-for-clusters
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--template={{inputs.parameters.template}}"
@@ -82,10 +87,18 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: start-game-days
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: start-for-clusters
             arguments:

@@ -17,6 +17,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -51,6 +52,8 @@ spec:
           - "true"
           - "false"
         value: "false"
+  artifactGC:
+    strategy: Never
   entrypoint: switch-primary
   metrics:
     prometheus:
@@ -115,6 +118,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: switch-primary
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -202,9 +207,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -242,8 +252,10 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "5m"
     - name: afterwards
       steps:
@@ -254,6 +266,9 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
                 - name: keep-ledger
                   value: "false"
+            continueOn:
+              error: true
+              failed: true
             template: drill-undo
             when: '{{workflow.status}} != Succeeded'
   volumes:

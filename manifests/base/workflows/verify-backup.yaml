@@ -18,6 +18,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -52,6 +53,8 @@ spec:
       - name: timeout-seconds
         description: Seconds that the scratch cluster may take to start.
         value: "900"
+  artifactGC:
+    strategy: Never
   entrypoint: verify-backup
   metrics:
     prometheus:
@@ -152,6 +155,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: verify-prepare
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -332,10 +337,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: verify-objects
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args: []
         command:
@@ -473,9 +482,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-scratch
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -520,9 +534,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-restore
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -678,9 +697,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-checks
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -825,9 +849,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-replay
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -972,9 +1001,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args: []
         command:
@@ -1143,10 +1177,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: verify-late-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -1317,10 +1355,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: verify-remove
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -1356,13 +1398,21 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: trial
       inputs:
         artifacts:
           - name: order-json
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: verify-scratch
             arguments:
@@ -1399,9 +1449,18 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
             template: verify-remove
           - name: verify-late-report
+            continueOn:
+              error: true
+              failed: true
             template: verify-late-report
             when: '{{workflow.status}} != Succeeded'
     - name: verify-backup
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: verify-prepare
             arguments:

@@ -1,0 +1,79 @@
+# Rendered by `tiphys render` from workflows/reap_once.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: reap-once
+  annotations:
+    tiphys.dev/about: Cleans up after runs that could not do it themselves. A CronWorkflow starts it.
+    workflows.argoproj.io/description: Cleans up after runs that could not do it themselves.
+    workflows.argoproj.io/title: Reap once
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/internal: "true"
+spec:
+  activeDeadlineSeconds: 315360000
+  artifactGC:
+    strategy: Never
+  entrypoint: reap
+  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-reap
+  templates:
+    - name: reap
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - reap
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      outputs:
+        parameters:
+          - name: reaped
+            description: Drills, cordons, ledgers and scratch clusters that were cleared away.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/reaped
+          - name: undelivered
+            description: Events that became no run, whose dead letters nobody has removed.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/undelivered
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}

@@ -1,0 +1,234 @@
+# Rendered by `tiphys render` from workflows/schedule_binlogs_once.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: schedule-binlogs-once
+  annotations:
+    tiphys.dev/about: Starts missing archivers and replaces outdated ones. A CronWorkflow starts it.
+    workflows.argoproj.io/description: Starts missing archivers and replaces outdated ones.
+    workflows.argoproj.io/title: Schedule binlog archives once
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/internal: "true"
+spec:
+  activeDeadlineSeconds: 315360000
+  artifactGC:
+    strategy: Never
+  entrypoint: schedule-binlogs
+  metrics:
+    prometheus:
+      - name: tiphys_binlog_lag_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''lag-seconds''] ?? '''')}}'
+        help: Largest lag among the namespace's binlog archives, in seconds.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''lag-seconds''] ?? '''') != ''''}}'
+      - name: tiphys_binlog_stale_archives
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''stale''] ?? '''')}}'
+        help: Binlog archives that are missing, unreadable, or two minutes overdue.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''stale''] ?? '''') != ''''}}'
+      - name: tiphys_binlog_gaps
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''gaps''] ?? '''')}}'
+        help: Gaps in binlog archives with no backup after them.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''gaps''] ?? '''') != ''''}}'
+      - name: tiphys_binlog_archives_without_backup
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''without-backup''] ?? '''')}}'
+        help: Binlog archives that continue no good backup.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''without-backup''] ?? '''') != ''''}}'
+      - name: tiphys_binlog_schedule_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: When schedule-binlogs last succeeded, in seconds since 1970.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+        when: '{{=status != '''' && status == ''Succeeded''}}'
+  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-schedules
+  templates:
+    - name: schedule-binlogs
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - schedule-binlogs
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: bucket
+                optional: true
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: tiphys-s3
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      outputs:
+        parameters:
+          - name: runs
+            description: Names of the runs that were started.
+            globalName: runs
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/runs
+          - name: lag-seconds
+            description: Largest lag of an archive; empty if none could be read.
+            globalName: lag-seconds
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/lag-seconds
+          - name: stale
+            description: Archives that are behind, missing or unreadable.
+            globalName: stale
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/stale
+          - name: gaps
+            description: Gaps with no backup after them.
+            globalName: gaps
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/gaps
+          - name: without-backup
+            description: Archives that continue no backup.
+            globalName: without-backup
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/without-backup
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "87600h"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
