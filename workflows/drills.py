@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from hera.workflows import Container, Parameter, Step, Steps, Suspend, WorkflowTemplate
-from hera.workflows.models import Affinity, EnvVar, SuppliedValueFrom, ValueFrom
+from hera.workflows.models import Affinity, ContinueOn, EnvVar, SuppliedValueFrom, ValueFrom
 
 from steps.declare import StepCommand
 from steps.drills.approval import drill_approval
@@ -19,6 +19,7 @@ from steps.drills.measurement import FILE as MEASUREMENT
 from steps.drills.report import drill_report
 from steps.undo.step import drill_undo
 from workflows import forms
+from workflows.overrides import AFTER_FAILURE
 from workflows.pack import (
     ARTIFACT_FOLDER,
     ONLY_TEMPORARY,
@@ -29,6 +30,11 @@ from workflows.pack import (
     workflow_parameters,
 )
 from workflows.sizes import MEASURING, READING
+
+_SUCCEEDED_WITHOUT_UNDO = (
+    "{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded "
+    "&& {{steps.drill-undo.status}} != Skipped"
+)
 
 
 def drill_template(
@@ -88,10 +94,15 @@ def drill_template(
             measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
             call(drill_report, report, artifacts={MEASUREMENT: measured})
         with Steps(name="afterwards"):
-            call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
+            # After a Stop, Argo marks this step as failed if the handler has inherited a retryStrategy. The report must
+            # still follow, and not run in parallel: the measuring pod may still be saving its measurement.
+            undoing = call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
+            undoing.continue_on = ContinueOn(failed=True, error=True)
             # What has succeeded has its report. What has failed may have one, too; then this step does nothing. Only
             # workflow.failures could tell, and an expression that Argo cannot read would keep the undo from running.
-            call(drill_late_report, late_report, when="{{workflow.status}} != Succeeded")
+            call(drill_late_report, late_report, when=AFTER_FAILURE)
+            # A drill that cannot be undone must not succeed.
+            call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
         preflight_outputs = f"{{{{steps.{preflight.name}.outputs.parameters"
         with Steps(name=name):
             call(preflight, preflighting)

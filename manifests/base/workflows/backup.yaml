@@ -15,6 +15,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -52,6 +53,8 @@ spec:
           - "true"
           - "false"
         value: "false"
+  artifactGC:
+    strategy: Never
   entrypoint: backup
   metrics:
     prometheus:
@@ -118,6 +121,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: backup
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -303,8 +308,11 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

@@ -19,6 +19,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -47,6 +48,8 @@ spec:
           - "true"
           - "false"
         value: "true"
+  artifactGC:
+    strategy: Never
   entrypoint: prune-backups
   metrics:
     prometheus:
@@ -80,6 +83,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: prune-backups
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -257,8 +262,11 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

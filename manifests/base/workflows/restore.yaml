@@ -8,9 +8,9 @@ metadata:
       Restores a backup from S3 into an empty cluster, or into a new one (`create`). Or restores some schemas and tables of it
       into a cluster in use. A whole backup also brings back accounts that are missing.
 
-      Nothing is overwritten: if a table exists, the restore is refused. With `replace`, existing tables are first moved to
-      schemas named `SCHEMA__before_ID`, and moved back if the restore fails. All files and row counts are checked. If a
-      restore is interrupted, run it again to continue.
+      Nothing is overwritten: if a table exists, the restore is refused. With `replace`, tables are loaded into staging
+      schemas and then swapped in atomically; the old ones move to schemas named `SCHEMA__before_ID`. All files and row counts
+      are checked. If a restore is interrupted, run it again to continue.
 
       With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
 
@@ -20,6 +20,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -133,6 +134,8 @@ spec:
           - always
           - never
         value: auto
+  artifactGC:
+    strategy: Never
   entrypoint: restore
   metrics:
     prometheus:
@@ -166,6 +169,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: find-backup
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -351,9 +356,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: deploy-cluster
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -452,9 +462,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: restore-backup
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -732,13 +747,28 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/left-out
+          - name: old-rows
+            description: Replaced tables with rows that the restored ones lack or have with other values, separated by semicolons.
+            globalName: old-rows
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/old-rows
       retryStrategy:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: restore
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: find-backup
             arguments:

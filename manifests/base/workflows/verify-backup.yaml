@@ -19,6 +19,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 spec:
+  activeDeadlineSeconds: 315360000
   arguments:
     parameters:
       - name: cluster
@@ -65,6 +66,8 @@ spec:
       - name: rate-limit
         description: 'Read at most this many MB of rows per second on the live cluster, for compare=source. 0: no limit.'
         value: "0"
+  artifactGC:
+    strategy: Never
   entrypoint: verify-backup
   metrics:
     prometheus:
@@ -165,6 +168,8 @@ spec:
           key: max-concurrent-runs
   templates:
     - name: verify-prepare
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -351,10 +356,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: verify-objects
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args: []
         command:
@@ -492,9 +501,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-scratch
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -539,9 +553,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-restore
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -697,9 +716,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-checks
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -844,9 +868,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-replay
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -991,9 +1020,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
     - name: verify-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args: []
         command:
@@ -1174,10 +1208,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: verify-late-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--namespace={{workflow.namespace}}"
@@ -1360,10 +1398,14 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: verify-remove
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
       container:
         args:
           - "--cluster={{inputs.parameters.cluster}}"
@@ -1399,13 +1441,21 @@ spec:
         backoff:
           duration: "2s"
           factor: "2"
+          maxDuration: "87600h"
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
+        retryPolicy: Always
       timeout: "10m"
     - name: trial
       inputs:
         artifacts:
           - name: order-json
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: verify-scratch
             arguments:
@@ -1442,9 +1492,18 @@ spec:
                   value: '{{workflow.parameters.cluster}}'
             template: verify-remove
           - name: verify-late-report
+            continueOn:
+              error: true
+              failed: true
             template: verify-late-report
             when: '{{workflow.status}} != Succeeded'
     - name: verify-backup
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
       steps:
         - - name: verify-prepare
             arguments:
