@@ -108,6 +108,8 @@ class Catalog:
         self.source_charsets: dict[str, str] = {}
         self.gone: set[Name] = set()
         self.version = 0
+        self._expected: list[tuple[Name, Table]] = []
+        """Names that only a skipped statement has removed, so that the user expects them in the copy."""
         self._selection = Selection(exclude=exclude)
         self._children: tuple[int, dict[Name, list[tuple[Table, ForeignKey]]]] = (-1, {})
 
@@ -127,11 +129,14 @@ class Catalog:
             self.source[name] = Table(name, absence="the backup excludes it")
         return self.source.get(name)
 
-    def remove(self, name: Name) -> Table | None:
+    def remove(self, step: Step, name: Name) -> Table | None:
         """Remove a name from the source, and return its table."""
         if not self.wants(name):
             self.gone.add(name)
-        return self.source.pop(name, None)
+        table = self.source.pop(name, None)
+        if table and step.skipped:
+            self._expected.append((name, table))
+        return table
 
     def follows(self, name: Name) -> bool:
         """Tell whether the source's table of a name is in the copy under that name, and still takes changes."""
@@ -169,7 +174,7 @@ class Catalog:
 
     def conflicts(self) -> Iterator[Conflict]:
         """Yield a conflict for each name, on either server, of a wanted table that has one."""
-        for name, table in [*self.source.items(), *self.copy.items()]:
+        for name, table in [*self.source.items(), *self.copy.items(), *self._expected]:
             if table.cause and self.wants(name):
                 yield Conflict(f"{'view' if table.is_view else 'table'} {name}", table.cause)
 

@@ -81,9 +81,10 @@ class Objects:
         if verb == "CREATE":
             charset = charset or server_charset
         if verb == "DROP":
-            for tables in (catalog.source,) if step.skipped else (catalog.source, catalog.copy):
-                for table in [table for table in tables if table.schema == name.schema]:
-                    del tables[table]
+            for table in [table for table in catalog.source if table.schema == name.schema]:
+                catalog.remove(step, table)
+            if not step.skipped:
+                catalog.copy = {table: found for table, found in catalog.copy.items() if table.schema != name.schema}
         if step.skipped or name.schema in OWN_SCHEMAS:
             catalog.source_charsets.update({name.schema: charset} if charset else {})
             return OMIT

@@ -60,7 +60,7 @@ def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     """Follow DROP TABLE and DROP VIEW."""
     dropped = []
     for name in statement.names:
-        table, in_copy = catalog.remove(name), catalog.copy.get(name)
+        table, in_copy = catalog.remove(step, name), catalog.copy.get(name)
         if step.skipped or (in_copy is None and (table or not catalog.wants(name))):
             continue
         if in_copy is table:  # or both are unknown
@@ -91,7 +91,7 @@ def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool
     """Rename a table at the source, and in the copy if that can be done; tell whether it was."""
     if old.schema == "mysql" and old not in catalog.source:
         catalog.source[old] = catalog.copy[old] = Table(old)
-    table = catalog.source[new] = catalog.remove(old) or Table(old)
+    table = catalog.source[new] = catalog.remove(step, old) or Table(old)
     if step.skipped or catalog.copy.get(new) is table:
         return False
     present = catalog.copy.get(old) is table
@@ -101,6 +101,8 @@ def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool
             _rename_parent(child, old, new)
         catalog.version += 1
         return True
+    for child, _ in catalog.children(old) if not present else ():
+        child.conflict(step.gtid, f"renames its parent {old} to {new}, which the foreign key in the copy cannot follow")
     if present or catalog.wants(new):
         if catalog.wants(new):
             catalog.hints.needed.add(table.origin)
