@@ -9,7 +9,7 @@ from steps.restore.find_backup import find_backup
 from steps.restore.step import restore
 from workflows.forms import grouped
 from workflows.pack import call, container, runbook, workflow_parameters
-from workflows.sizes import MOVING
+from workflows.sizes import MOVING, READING
 
 DESCRIPTION = """\
 Restores a backup from S3 into an empty cluster, or into a new one (`create`). Or restores some schemas and tables of it
@@ -42,7 +42,7 @@ def build() -> WorkflowTemplate:
             },
         ),
     ) as template:
-        finding = container(find_backup, s3=True, backup_key=True)
+        finding = container(find_backup, s3=True, backup_key=True, size=READING)  # it may analyze the binlog archive
         deploying = container(deploy_cluster)
         restoring = container(restore, s3=True, backup_key=True, size=MOVING)
         restoring.name = "restore-backup"

@@ -62,7 +62,7 @@ def replay_around_conflicts(
     """
     copy = read_copy(connection, target.credentials.user)
     if script is None or copy.missing or copy.fold_case:
-        # An incomplete load has its own conflicts. They are no reason to stop, because the run fails for it anyway.
+        # An incomplete load has its own conflicts. They do not stop the replay, because the run fails anyway.
         script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
     # Before the replay: a later run must not apply them out of order.
     state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)

@@ -1,4 +1,4 @@
-"""What a recovery does with statements about objects that the backup excludes, omits or changes."""
+"""Recoveries with statements about objects that the backup excludes, omits or changes."""
 
 import subprocess
 
@@ -30,6 +30,7 @@ def test_tables_that_are_built_under_excluded_names_and_swapped_in_are_recovered
         "CREATE TABLE staging.prices LIKE app.prices",
         "INSERT INTO staging.prices VALUES (1, 150)",
         "RENAME TABLE app.prices TO staging.prices_old, staging.prices TO app.prices",
+        "CREATE TABLE app._unused_new (PRIMARY KEY (id)) SELECT * FROM app.prices",
         "CREATE TABLE app._users_new LIKE app.users",
         "ALTER TABLE app._users_new ADD mail VARCHAR(9) AFTER id",
         "INSERT INTO app._users_new (id, city) SELECT * FROM app.users",
@@ -86,7 +87,8 @@ def test_broken_views_stale_grants_and_tablespaces_need_no_second_run(source, co
         "DROP VIEW app.dropped", "ALTER VIEW app.repaired AS SELECT 1", "REVOKE SELECT ON app.base FROM clerk"
     )
     source.commit("CREATE TABLE app.archive (id INT PRIMARY KEY, tablespace INT) TABLESPACE cold")
-    source.commit("CREATE TABLE app.base (id INT PRIMARY KEY)")
+    source.commit("--\nCREATE TABLE app.base (id INT PRIMARY KEY)", "DROP TABLE IF EXISTS app.repaired")
+    source.commit("CREATE VIEW IF NOT EXISTS app.repaired AS SELECT 2", "ALTER VIEW app.repaired AS SELECT 3")
     assert recover_into(copy, source).verdict == "complete"
     assert tables(copy) == ["app.archive", "app.base", "app.repaired"]
     assert sql(copy, "SHOW GRANTS FOR clerk") == sql(source.primary, "SHOW GRANTS FOR clerk")

@@ -169,6 +169,18 @@ def test_a_damaged_or_missing_file_is_named(shop, copy):
         shop.plan()
 
 
+def test_a_damaged_file_can_be_skipped_but_the_recovery_is_incomplete(shop, copy):
+    shop.back_up()
+    shop.catch_up()
+    shop.commit(order(2))
+    shop.catch_up()
+    piece = shop.archive.extent().last
+    shop.bucket.delete(piece.file)
+    shop.commit(order(3))
+    done = recover_into(copy, shop, skip=piece.gtids, accept_missing=True)
+    assert (done.verdict, done.missing_objects, orders(copy)) == ("incomplete", f"effects of {piece.gtids}", [1, 3])
+
+
 def test_mysqlbinlog_reads_a_piece(shop, tmp_path):
     gtid = shop.commit(order(4711))
     shop.catch_up()

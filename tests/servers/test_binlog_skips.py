@@ -1,13 +1,22 @@
-"""What a recovery does with the transactions that follow a skipped one."""
+"""Recoveries of the transactions that follow a skipped one."""
 
+import mysql_group
 import pytest
-from binlog_help import sql
+from backup_server import test_address
+from binlog_help import Archived, sql
 from recovery_help import recover_into
 
 from steps.binlogs.impact import differences
+from steps.binlogs.impact.analysis import Copy, analyze
+from steps.binlogs.plan import RecoveryTarget, plan_recovery
+from steps.dumps.catalog import read_catalog
 from steps.errors import Refused
 
 PEOPLE = "CREATE TABLE app.people (id INT PRIMARY KEY, phone VARCHAR(40), mail VARCHAR(40) UNIQUE, city VARCHAR(40))"
+NOTES = (
+    "CREATE TABLE app.notes (id INT PRIMARY KEY, parent INT,"
+    " FOREIGN KEY (parent) REFERENCES people (id) ON DELETE CASCADE)"
+)
 ANN = "INSERT INTO app.people VALUES (1, '555', 'ann@', 'Oslo')"
 
 
@@ -19,6 +28,7 @@ def test_writes_after_a_skipped_drop_column_land_in_the_right_columns(source, co
     source.commit(PEOPLE, ANN)
     source.back_up()
     mistake = source.commit("ALTER TABLE app.people DROP COLUMN phone")
+    source.commit("ALTER TABLE app.people COMMENT 'phone'")
     source.commit(
         "INSERT INTO app.people VALUES (2, 'bob@', 'Rome')", "UPDATE app.people SET city = 'Bern' WHERE id = 1"
     )
@@ -127,11 +137,7 @@ def test_a_duplicate_that_only_the_server_finds_is_named_if_conflicts_are_accept
 
 def test_rows_that_a_skipped_delete_has_kept_do_not_become_orphans_unnoticed(source, copy):
     source.commit(PEOPLE, ANN, "INSERT INTO app.people (id) VALUES (2)")
-    source.commit(
-        "CREATE TABLE app.notes (id INT PRIMARY KEY, person INT,"
-        " FOREIGN KEY (person) REFERENCES people (id) ON DELETE CASCADE)",
-        "INSERT INTO app.notes VALUES (1, 1), (2, 2)",
-    )
+    source.commit(NOTES, "INSERT INTO app.notes VALUES (1, 1), (2, 2)")
     source.back_up()
     mistake = source.commit("DELETE FROM app.notes WHERE id = 1")
     (unrelated,) = source.commit("DELETE FROM app.people WHERE id = 2")
@@ -140,3 +146,31 @@ def test_rows_that_a_skipped_delete_has_kept_do_not_become_orphans_unnoticed(sou
         recover_into(copy, source, skip=mistake)
     assert verdict(recover_into(copy, source, skip=mistake, until_gtid=unrelated)) == ("complete", "")
     assert sql(copy, "TABLE app.notes") == [(1, 1)]
+
+
+def test_the_rows_of_a_child_whose_drop_is_skipped_are_protected_from_deletes_of_their_parents(source, copy):
+    source.commit(PEOPLE, ANN, NOTES, "INSERT INTO app.notes VALUES (1, 1)")
+    source.back_up()
+    mistake = source.commit("DROP TABLE app.notes")
+    source.commit("DELETE FROM app.people")
+    with pytest.raises(Refused, match="table app.notes: .* removes a row of app.people"):
+        recover_into(copy, source, skip=mistake)
+
+
+def test_cascades_that_the_binary_log_does_not_record_are_followed(tmp_path, archive_bucket, copy, monkeypatch):
+    """Servers before MySQL 9.6 cascade within InnoDB, as newer ones do with innodb_native_foreign_keys."""
+    monkeypatch.setattr(mysql_group, "SETTINGS", mysql_group.SETTINGS + "loose_innodb_native_foreign_keys=ON\n")
+    with mysql_group.mysql_group(tmp_path, [test_address(96, 43)]) as servers:
+        source = Archived(servers, archive_bucket)
+        tags = NOTES.replace("app.notes", "app.tags").replace("people", "notes")
+        source.commit("CREATE SCHEMA app", PEOPLE, NOTES, tags, "INSERT INTO app.people (id) VALUES (1), (2)")
+        source.commit(*(f"INSERT INTO app.{name} VALUES (1, 1), (2, 2)" for name in ("notes", "tags")))
+        source.back_up()
+        mistake = source.commit("DELETE FROM app.people WHERE id = 1")
+        partial = source.back_up(exclude=("app.notes",))
+        source.commit("DELETE FROM app.people WHERE id = 2")
+        assert verdict(recover_into(copy, source, skip=mistake)) == ("complete", "")
+        assert sql(copy, "TABLE app.notes") == sql(copy, "TABLE app.tags") == [(1, 1)]
+        backups = [one for one in read_catalog(archive_bucket).backups if one.name == partial]
+        script = analyze(plan_recovery(archive_bucket, backups, RecoveryTarget(), None), None, Copy())
+        assert [conflict.subject for conflict in script.conflicts] == ["table app.tags"]

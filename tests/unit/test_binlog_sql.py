@@ -79,6 +79,10 @@ def test_the_name_of_a_view_is_found_after_its_definer_and_security_clause():
     assert (view.kind, view.names) == ("VIEW", [Name("db", "v")])
 
 
+def test_an_empty_comment_line_ends_at_its_line():
+    assert parse("--\n-- Drop the table\n--\nDROP TABLE t", "db").names == [Name("db", "t")]
+
+
 def test_names_are_lowercased_for_a_server_that_stores_them_so():
     assert parse("DROP TABLE Shop.Orders", fold_case=True).names == [Name("shop", "orders")]
 

@@ -299,7 +299,7 @@ spec:
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
-            memory: "512Mi"
+            memory: "2Gi"
           requests:
             cpu: "50m"
             memory: "128Mi"

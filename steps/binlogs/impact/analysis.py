@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
 
+from steps.binlogs.documents import DamagedArchive
 from steps.binlogs.events import QUERY, BinlogReader, Transaction
 from steps.binlogs.impact.baseline import Missing, load_baseline
 from steps.binlogs.impact.catalog import Catalog, Hints, Step
@@ -53,10 +54,19 @@ def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Resto
         DamagedArchive: A piece is missing or damaged.
     """
     dump = dump or read_plan(S3Source(plan.archive.bucket, backup_prefix(plan.backup.name)))
+    try:
+        return _analyze(plan, keyring, copy, dump, plan.gtids | plan.skipped)
+    except DamagedArchive:
+        if not plan.skipped:
+            raise
+    return _analyze(plan, keyring, copy, dump, plan.gtids)  # the user may have skipped the damaged piece
+
+
+def _analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan, needed: GtidSet) -> Script:
     hints = Hints()
     while True:
         known = len(hints)
-        script = _Pass(plan, copy, dump, hints).run(keyring)
+        script = _Pass(plan, copy, dump, hints).run(keyring, needed)
         if len(hints) == known:
             return script
 
@@ -72,12 +82,13 @@ class _Pass:
         self._rows = RowChanges(self._catalog)
         load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
 
-    def run(self, keyring: Keyring | None) -> Script:
+    def run(self, keyring: Keyring | None, needed: GtidSet) -> Script:
+        """Read the pieces that hold a transaction of `needed`."""
         plan, script = self._plan, self._script
         wanted, unseen = plan.gtids | plan.skipped, plan.skipped
         with (
             progress("binlog analysis", len(wanted), "transactions") as bar,
-            closing(open_pieces(plan.archive, plan.numbers, wanted, keyring)) as pieces,
+            closing(open_pieces(plan.archive, plan.numbers, needed, keyring)) as pieces,
         ):
             for piece, reader in pieces:
                 for index, transaction in enumerate(reader.transactions()):
@@ -107,8 +118,10 @@ class _Pass:
                 tables[event.data[TABLE_ID]] = layout, self._rows.map_table(step, layout)
             elif code in ROW_EVENTS:
                 layout, route = tables[event.data[TABLE_ID]]
+                step = Step(gtid, Position(piece, number, index), skipped)
+                if ROW_EVENTS[code] == "delete" and self._plan.backup.exclude and not skipped:
+                    self._rows.delete_rows(step, event, layout)
                 if skipped or route.inspect:
-                    step = Step(gtid, Position(piece, number, index), skipped)
                     self._rows.change_rows(step, event, layout, route, checksum_bytes)
             elif code == QUERY and not is_begin(event, checksum_bytes):
                 step = Step(gtid, Position(piece, number, index), skipped)
@@ -124,5 +137,5 @@ class _Pass:
 
 
 def _unknown_effects(unseen: GtidSet) -> list[Conflict]:
-    reason = "they are skipped and not in the archive, so any table that they changed may be wrong"
+    reason = "they are skipped and cannot be read from the archive, so any table that they changed may be wrong"
     return [Conflict(f"effects of {unseen}", Cause(reason))] if unseen else []

@@ -104,7 +104,7 @@ class Catalog:
         self.hints, self.script = hints, script
         self.source: dict[Name, Table] = {}
         self.copy: dict[Name, Table] = {}
-        self.schemas: dict[str, str] = {}
+        self.schemas = {"mysql": ""}
         self.source_charsets: dict[str, str] = {}
         self.gone: set[Name] = set()
         self.version = 0
@@ -161,16 +161,25 @@ class Catalog:
         if schema not in self.schemas and schema not in OWN_SCHEMAS and not self.wants(Name(schema)):
             self.schemas[schema] = ""
             self.script.before.append(f"CREATE SCHEMA IF NOT EXISTS {Name(schema).sql}")
-        return schema in self.schemas or schema == "mysql"
+        return schema in self.schemas
 
     def children(self, parent: Name) -> list[tuple[Table, ForeignKey]]:
         """Return the copy's tables that have a foreign key to a table, each with that key."""
+        return self._foreign_keys().get(parent, [])
+
+    def below_excluded(self) -> Iterator[tuple[Table, Name]]:
+        """Yield each table that a delete in an excluded table cascades to, with that table's name."""
+        for parent, children in self._foreign_keys().items():
+            if parent not in self.copy and not self.wants(parent):
+                yield from ((child, parent) for child, foreign in children if foreign.on_delete)
+
+    def _foreign_keys(self) -> dict[Name, list[tuple[Table, ForeignKey]]]:
         if self._children[0] != self.version:
             self._children = self.version, {}
             for table in self.copy.values():
                 for foreign in table.copy.foreign.values() if table.copy else ():
                     self._children[1].setdefault(foreign.parent, []).append((table, foreign))
-        return self._children[1].get(parent, [])
+        return self._children[1]
 
     def conflicts(self) -> Iterator[Conflict]:
         """Yield a conflict for each name, on either server, of a wanted table that has one."""

@@ -42,6 +42,7 @@ class RowDifferences:
         changed_anywhere: Columns that can differ in any row.
         only_in_copy: Values of unique and foreign keys that only the copy has.
         only_in_source: Values of unique keys that only the source has.
+        cascaded: Columns of the foreign keys through which the source has deleted or changed unknown rows.
         unknown_extra: Whether the copy has further rows whose keys are unknown.
         unknown_missing: Whether the source has rows with unknown keys that the copy lacks.
         reserved: AUTO_INCREMENT values below this one may belong to other rows in the copy.
@@ -52,6 +53,7 @@ class RowDifferences:
     changed_anywhere: frozenset[str] = frozenset()
     only_in_copy: set[int] = field(default_factory=set)
     only_in_source: set[int] = field(default_factory=set)
+    cascaded: set[tuple[str, ...]] = field(default_factory=set)
     unknown_extra: bool = False
     unknown_missing: bool = False
     reserved: int = 0
@@ -62,7 +64,7 @@ class RowDifferences:
     @property
     def has_extra(self) -> bool:
         """Whether the copy has key values that the source lacks."""
-        return self.unknown_extra or bool(self.only_in_copy)
+        return self.unknown_extra or bool(self.only_in_copy or self.cascaded)
 
     def leave_out(self, table: Definition, before: Values | None, after: Values | None, changed: Iterable[str]) -> None:
         """Note the change of a row that only the source made."""

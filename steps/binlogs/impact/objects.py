@@ -9,7 +9,6 @@ from steps.binlogs.impact.script import OMIT, Cause, Conflict, Rewrite
 from steps.binlogs.sql.columns import read_charset
 from steps.binlogs.sql.statement import Statement
 from steps.binlogs.sql.tokens import Name, Token, replace_tokens
-from steps.mysql.connection import quoted
 
 _COLUMN_CLAUSES = ("ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "RENAME", "ORDER")
 
@@ -51,8 +50,7 @@ class Existence:
         subject = program_subject(statement.kind, statement.names[0])
         if statement.verb == "DROP":
             self.dropped(subject, in_copy=not step.skipped)
-            sql = f"DROP {statement.kind} IF EXISTS {statement.names[0].sql}"  # its table may be excluded
-            return OMIT if step.skipped or problem else Rewrite(sql)
+            return OMIT if step.skipped or problem else Rewrite(statement.if_exists)  # its table may be excluded
         if statement.verb == "ALTER" and subject in self.only_in_source:
             problem = "it is not in the copy"
         elif statement.verb == "CREATE" and subject in self.only_in_copy and "IF" not in statement.modifiers:
@@ -82,7 +80,8 @@ class Objects:
             charset = charset or server_charset
         if verb == "DROP":
             for table in [table for table in catalog.source if table.schema == name.schema]:
-                catalog.remove(step, table)
+                if (removed := catalog.remove(step, table)) and step.skipped:
+                    removed.rows.unknown_extra = True  # its rows still refer to their parents
             if not step.skipped:
                 catalog.copy = {table: found for table, found in catalog.copy.items() if table.schema != name.schema}
         if step.skipped or name.schema in OWN_SCHEMAS:
@@ -115,9 +114,6 @@ class Objects:
             if new_name and self._catalog.wants(Name(new_name.schema)) and not step.skipped:
                 self._existence.conflict(step, f"event {new_name}", f"moves it from {name}, which is excluded")
             return OMIT
-        if statement.kind == "FUNCTION" and statement.verb == "DROP" and statement.body.peek(-2).word != ".":
-            self._existence.dropped(program_subject(statement.kind, name), in_copy=not step.skipped)
-            return Rewrite(f"DROP FUNCTION IF EXISTS {quoted(name.table)}")  # it may be a loadable one
         return self._existence.follow(step, statement, self._missing_schema(name))
 
     def trigger(self, step: Step, statement: Statement) -> Rewrite | None:
@@ -161,7 +157,7 @@ class Objects:
         return bool(tablespace) and tablespace not in self._tablespaces and not tablespace.startswith("innodb_")
 
     def _missing_schema(self, name: Name) -> str:
-        return "" if name.schema in self._catalog.schemas or name.schema == "mysql" else "its schema is not in the copy"
+        return "" if name.schema in self._catalog.schemas else "its schema is not in the copy"
 
 
 def program_subject(kind: str, name: Name) -> str:

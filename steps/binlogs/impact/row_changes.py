@@ -14,6 +14,7 @@ from steps.binlogs.row_images import CASCADES_LOGGED, Row, flags_of, read_rows
 from steps.binlogs.rows import ROW_EVENTS, TableMap
 from steps.binlogs.sql.definition import Definition, ForeignKey
 from steps.binlogs.sql.tokens import Name
+from steps.dumps.server_schema import SYSTEM_SCHEMAS
 
 
 class Change(NamedTuple):
@@ -82,13 +83,10 @@ class RowChanges:
             table.conflict(step.gtid, f"writes rows that may refer to rows of {lost[0]} which the copy lacks")
         if hidden_cascades and (step.skipped or route.misfit or (route.rule.unchecked and kind == "update")):
             self._lose_cascades(step, name, kind, set())
-        if route.misfit:
-            if step.skipped and table.source is not None:  # the table may get its name back
+        if route.misfit or (definition := described_by(table, layout)) is None:
+            if step.skipped:  # also for a misfit, because the table may get its name back
                 table.rows.unknown_missing = table.rows.unknown_extra = True
-            return
-        if (definition := described_by(table, layout)) is None:
-            if step.skipped:
-                table.rows.unknown_missing = True
+                self._routes.clear()
             return
         omitted = set()
         for index, row in enumerate(read_rows(event, layout, checksum_bytes)):
@@ -104,6 +102,13 @@ class RowChanges:
                 self._lose_cascades(step, name, kind, set())
         if omitted:
             self._routes.clear()
+
+    def delete_rows(self, step: Step, event: Event, layout: TableMap) -> None:
+        """Name the tables that a delete may reach through excluded tables, whose foreign keys are unknown."""
+        if flags_of(event) & CASCADES_LOGGED or layout.schema in SYSTEM_SCHEMAS:
+            return
+        for child, parent in self._catalog.below_excluded():
+            child.conflict(step.gtid, f"may cascade through {parent} to it, which the binary log does not record")
 
     def _route(self, name: Name, layout: TableMap) -> Route:
         catalog, table = self._catalog, self._catalog.find(name)
@@ -140,7 +145,7 @@ class RowChanges:
             deletes = (kind, action) == ("delete", "CASCADE")
             if not step.skipped:
                 child.conflict(step.gtid, f"may cascade from {parent} to it, which the binary log does not record")
-            child.rows.unknown_extra = True
+            child.rows.cascaded.add(foreign.columns)
             if not deletes:
                 child.rows.changed_anywhere |= set(foreign.columns)
                 child.rows.unknown_missing |= bool(child.source and set(foreign.columns) & set(child.source.key))
@@ -153,7 +158,7 @@ class RowChanges:
         rows, (before, after, changed) = table.rows, change
         key = key_of(before, definition.key)
         if before is not None and key in rows.missing:
-            if after is not None or rows.unknown_extra or key in rows.only_in_copy:
+            if after is not None or rows.unknown_extra or rows.cascaded or key in rows.only_in_copy:
                 table.conflict(step.gtid, "changes a row that is not in the copy; that change is left out")
             return False
         if reason := self._obstacle(step, name, table, definition, change):
@@ -202,4 +207,5 @@ def _referenced(parent: Table | None, foreign: ForeignKey) -> tuple[str, ...]:
 def _keeps_child(child: Table, parent_row: Values | None, columns: tuple[str, ...], foreign: ForeignKey) -> bool:
     """Tell whether a row that only the copy of a child table has may refer to a parent row."""
     value = key_of(parent_row, columns, foreign.columns)
-    return child.rows.unknown_extra or value in child.rows.only_in_copy or (not columns and child.rows.has_extra)
+    unknown = child.rows.unknown_extra or child.rows.cascaded - {foreign.columns}  # those refer to deleted parents
+    return bool(unknown) or value in child.rows.only_in_copy or (not columns and child.rows.has_extra)

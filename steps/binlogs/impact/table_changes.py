@@ -50,14 +50,17 @@ def alter_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     before, kept = table.source, table.copy
     table.source = alter_definition(before, statement, str(step.position))
     copy = table.source if before is kept else alter_definition(kept, statement, str(step.position))
-    if _keys(before) != _keys(table.source):
+    old_keys, new_keys = _keys(before), _keys(table.source)
+    if old_keys[:1] != new_keys[:1]:
         table.rows.lose_keys()
+    elif old_keys != new_keys:  # the values of the new keys in the differing rows are unknown
+        table.rows.unknown_extra |= table.rows.has_extra or bool(table.rows.changed)
     if _only_renames(statement):
         table.source = before
         return None if new_name == name or rename(catalog, step, name, new_name or name) else OMIT
     applied = False
     if step.skipped:
-        _skip(table, statement)
+        _skip(table, statement, before)
     elif not catalog.follows(name):
         _omit(catalog, step, name, "alters it")
     elif problem := _obstacle(table, statement, before, copy):
@@ -78,10 +81,16 @@ def _omit(catalog: Catalog, step: Step, name: Name, action: str) -> Rewrite:
     return OMIT
 
 
-def _skip(table: Table, statement: Statement) -> None:
+def _skip(table: Table, statement: Statement, before: Definition | None) -> None:
     """Note what a skipped ALTER TABLE leaves different."""
     table.skipped_names |= _names_in(statement) or {""}
-    if _has_clause(statement, ("DROP", "TRUNCATE"), "PARTITION"):
+    if before and table.source:  # a conversion can lose data at the source, also if a later one reverses it
+        old = {column.id: column.storage for column in before.columns}
+        table.rows.changed_anywhere |= {
+            one.id for one in table.source.columns if old.get(one.id) not in (None, one.storage)
+        }
+    fewer_keys = before and table.source and len(table.source.foreign) < len(before.foreign)
+    if fewer_keys or _has_clause(statement, ("DROP", "TRUNCATE"), "PARTITION"):
         table.rows.unknown_extra = True
     if _has_clause(statement, ("IMPORT",), "TABLESPACE"):
         table.rows.unknown_missing = True
@@ -91,8 +100,7 @@ def _obstacle(table: Table, statement: Statement, before: Definition | None, cop
     """Return why ALTER TABLE would do something else in the copy than at the source; empty if it does the same."""
     if _has_clause(statement, ("DISCARD", "IMPORT"), "TABLESPACE") or _has_clause(statement, ("DISCARD",), "PARTITION"):
         return "the rows of a transportable tablespace are not in the binary log"
-    tokens = {token.value.lower() for token in statement.body.rest().tokens}
-    if names := sorted(table.skipped_names & tokens - {""}):
+    if names := sorted(table.skipped_names & (_names_in(statement) | _names_used(statement)) - {""}):
         return f"it names {', '.join(names)}, which a skipped statement has changed"
     if before is not table.copy and copy is None:
         return "it does not fit the definition that the table has in the copy"
@@ -136,12 +144,12 @@ def _exchange(catalog: Catalog, step: Step, name: Name, other: Name) -> Rewrite 
 
 
 def _keys(definition: Definition | None) -> list[object]:
-    """Return what the hashes of a table's keys depend on."""
+    """Return what the hashes of a table's keys depend on, first for the key that identifies a row."""
     if definition is None:
         return []
-    keys = [*definition.unique.values(), *(foreign.columns for foreign in definition.foreign.values())]
+    keys = [definition.key, *definition.unique.values(), *(foreign.columns for foreign in definition.foreign.values())]
     storage = {column.id: column.storage for column in definition.columns}
-    return [definition.key, *([(part, storage.get(part)) for part in key] for key in keys)]
+    return [[(part, storage.get(part)) for part in key] for key in keys]
 
 
 def _only_renames(statement: Statement) -> bool:
@@ -162,3 +170,14 @@ def _names_in(statement: Statement) -> set[str]:
         if previous.word in _BEFORE_A_NAME and (not token.word or token.word not in _NOT_A_NAME)
     }
     return names - {"default"}
+
+
+def _names_used(statement: Statement) -> set[str]:
+    """Return the names that ALTER TABLE may refer to: after AFTER or a comma, and in keys and expressions."""
+    names, depth, body = set(), 0, statement.body.rest()
+    while body:
+        previous, token = body.peek(-1), body.take()
+        depth += (token.word == "(") - (token.word == ")")
+        if depth or previous.word in ("AFTER", ","):
+            names.add(token.value.lower())
+    return names

@@ -9,8 +9,10 @@ from steps.binlogs.impact.differences import RowDifferences
 from steps.binlogs.impact.script import OMIT, Rewrite
 from steps.binlogs.sql.definition import Definition, create_definition
 from steps.binlogs.sql.statement import Statement
-from steps.binlogs.sql.tokens import Name, replace_tokens
+from steps.binlogs.sql.tokens import Name, Token, replace_tokens
 
+_TAKE_FROM = ("EXTRACT", "TRIM", "SUBSTRING", "SUBSTR")
+"""Functions with the word FROM among their arguments."""
 _KEPT = "the copy has kept another table of this name"
 
 
@@ -40,6 +42,8 @@ def create_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite 
 def create_view(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
     """Follow CREATE VIEW and ALTER VIEW."""
     name, replaces = statement.names[0], statement.verb == "ALTER" or "REPLACE" in statement.modifiers
+    if "IF" in statement.modifiers and name in catalog.source:
+        return None if name in catalog.copy else OMIT
     lacking = next((one for one in _tables_in(statement, catalog) if one not in catalog.copy), None)
     problem = f"it selects from {lacking}, which is not in the copy" if lacking else ""
     old = catalog.copy.get(name)
@@ -60,7 +64,16 @@ def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     """Follow DROP TABLE and DROP VIEW."""
     dropped = []
     for name in statement.names:
+        if (
+            name in catalog.source
+            and catalog.source[name].is_view != (statement.kind == "VIEW")
+            and name in catalog.copy
+        ):
+            dropped.append(name)  # with IF EXISTS, the server only warns of an object of the other kind
+            continue
         table, in_copy = catalog.remove(step, name), catalog.copy.get(name)
+        if step.skipped and in_copy:
+            in_copy.rows.unknown_extra = True  # its rows still refer to their parents
         if step.skipped or (in_copy is None and (table or not catalog.wants(name))):
             continue
         if in_copy is table:  # or both are unknown
@@ -68,10 +81,9 @@ def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
             dropped.append(name)
         elif in_copy:
             in_copy.conflict(step.gtid, "drops another table that has this name at the source; the copy keeps its own")
-    if dropped == statement.names and statement.kind == "TABLE":
-        return None
-    sql = f"DROP {statement.kind} IF EXISTS {', '.join(name.sql for name in dropped)}"
-    return Rewrite(sql) if dropped else OMIT  # IF EXISTS is for broken views, which no backup has
+    if dropped == statement.names:
+        return Rewrite(statement.if_exists) if statement.kind == "VIEW" else None  # no backup has the broken views
+    return Rewrite(f"DROP {statement.kind} IF EXISTS {', '.join(map(statement.written, dropped))}") if dropped else OMIT
 
 
 def rename_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite | None:
@@ -84,7 +96,8 @@ def rename_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite
     if any(table and table.cause for table in tables):
         for table in filter(None, (catalog.copy.get(new) for _, new in done)):
             table.conflict(step.gtid, "renames it together with tables that the copy cannot rename")
-    return Rewrite(f"RENAME TABLE {', '.join(f'{old.sql} TO {new.sql}' for old, new in done)}") if done else OMIT
+    renames = (" TO ".join(map(statement.written, pair)) for pair in done)
+    return Rewrite(f"RENAME TABLE {', '.join(renames)}") if done else OMIT
 
 
 def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool = True) -> bool:
@@ -142,8 +155,8 @@ def _place(catalog: Catalog, step: Step, name: Name, table: Table, wanted: bool,
 
 def _copy_definition(catalog: Catalog, table: Table, like: Name, wanted: bool) -> str:
     """Follow CREATE TABLE ... LIKE; return why the copy cannot run it, if it cannot."""
-    if (model := catalog.find(like)) is None:
-        return "" if like.schema == "mysql" else f"its model {like} is not in the copy"
+    if (model := catalog.find(like)) is None or _is_system(like):
+        return "" if like.schema == "mysql" or _is_system(like) else f"its model {like} is not in the copy"
     table.source = model.source and replace(model.source, foreign={})
     table.copy = table.source if model.copy is model.source else model.copy and replace(model.copy, foreign={})
     table.added_key, table.skipped_names = model.added_key, set(model.skipped_names)
@@ -185,13 +198,23 @@ def _rename_parent(child: Table, old: Name, new: Name) -> None:
 def _tables_in(view: Statement, catalog: Catalog) -> list[Name]:
     """Return the known and the excluded tables that a view's query may select from."""
     body, found = view.body.rest(), []
+    tokens = body.tokens
+    common = {
+        one.value for one, *after in zip(tokens, tokens[1:], tokens[2:], strict=False) if _words(after) == ["AS", "("]
+    }
     while body:
-        if (word := body.take().word) in ("FROM", "JOIN", ",", "("):
-            name = body.rest().name() if body.peek().word != "(" else Name()
-            certain = word in ("FROM", "JOIN") and name.schema and not _is_system(name)
-            if (certain and catalog.find(name)) or (name in catalog.source and not _is_system(name)):
-                found.append(name)
+        if (word := body.take().word) not in ("FROM", "JOIN", ",") or body.peek(-4).word in _TAKE_FROM:
+            continue
+        while body.accept("("):
+            pass
+        name = body.rest().name()
+        if name.schema and name.table not in common and not _is_system(name) and body.peek().word != "SELECT":
+            found += [name] if (catalog.source.get(name) if word == "," else catalog.find(name)) else []
     return found
+
+
+def _words(tokens: list[Token]) -> list[str]:
+    return [token.word for token in tokens]
 
 
 def _is_system(name: Name) -> bool:

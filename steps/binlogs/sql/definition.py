@@ -209,8 +209,6 @@ class _Builder:
             self.foreign.pop(_GENERATED_NAME.sub(r"\1", name), None)
 
     def _change(self, name: str, clause: Cursor) -> None:
-        if name not in self.existing:  # the server lets a statement modify a column that it adds
-            raise LookupError(name)
         column = self.existing[name] = self._column(clause, self.existing[name].id)
         if (after := _position(clause)) is not None:
             self.placed.append((column, after))
@@ -226,7 +224,7 @@ class _Builder:
     def _set_default(self, clause: Cursor) -> None:
         clause.accept("COLUMN")
         name, verb = clause.take().value.lower(), clause.take().word
-        if clause.accept("DEFAULT"):
+        if clause.accept("DEFAULT") and name in self.existing:  # otherwise the same statement adds the column
             computed = clause.peek().word == "("
             constant = verb == "SET" and not computed and clause.peek().word != "NULL"
             self.existing[name] = replace(self.existing[name], constant_default=constant, computed_default=computed)

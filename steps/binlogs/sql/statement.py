@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from steps.binlogs.sql.tokens import Cursor, Name, tokenize
+from steps.binlogs.sql.tokens import Cursor, Name, replace_tokens, tokenize
+from steps.mysql.connection import quoted
 
 PROGRAMS = frozenset({"PROCEDURE", "FUNCTION", "EVENT", "LIBRARY"})
 MAINTENANCE = frozenset({"ANALYZE", "OPTIMIZE", "REPAIR"})
@@ -45,6 +46,16 @@ class Statement:
                 body.accept("TO", "AS", "=")
                 return body.name()
         return None
+
+    @property
+    def if_exists(self) -> str:
+        """The text of a DROP statement, with IF EXISTS."""
+        kind = next(token for token in self.body.tokens if token.word == self.kind)
+        return self.sql if "IF" in self.modifiers else replace_tokens(self.sql, {kind: f"{self.kind} IF EXISTS"})
+
+    def written(self, name: Name) -> str:
+        """Return a name as SQL, without the default schema, which the client's character set may not hold."""
+        return quoted(name.table) if name.schema == self.body.schema else name.sql
 
     @property
     def exchanged(self) -> Name | None:

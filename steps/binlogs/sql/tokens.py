@@ -62,7 +62,9 @@ def _pattern(sql_mode: int) -> re.Pattern[str]:
 
     escapes = not sql_mode & NO_BACKSLASH_ESCAPES
     texts = "|".join([text("'", escapes), text('"', escapes and not sql_mode & ANSI_QUOTES), text("`", False)])
-    comment = r"/\*!\d*|\*/|/\*.*?\*/|(?:--\s|\#)[^\n]*"  # the content of a versioned comment is part of the statement
+    comment = (
+        r"/\*!\d*|\*/|/\*.*?\*/|(?:--(?=\s|$)|\#)[^\n]*"  # the content of a versioned comment is part of the statement
+    )
     return re.compile(rf"{comment}|({texts})|([\w$\x80-\uffff]+|\S)", re.DOTALL)
 
 
