@@ -112,9 +112,7 @@ def _read_rows(cursor: Any, table: str) -> dict[str, Any]:
 def as_restored(source: State) -> State:
     """Return a state with the changes that a correct restore makes."""
     state = {key: dict(row) for key, row in source.items()}
-    for key, row in state.items():
-        if key[-1] == "FUNCTION" and row.get("is_deterministic") == "NO" and row["sql_data_access"] != "NO SQL":
-            row["sql_data_access"] = "READS SQL DATA"  # where log_bin_trust_function_creators is OFF
+    for row in state.values():
         if expression := row.get("partition_expression"):
             row["partition_expression"] = expression.replace('"', "`")  # the source may have had ANSI_QUOTES
     return state

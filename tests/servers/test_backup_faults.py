@@ -395,6 +395,10 @@ def test_an_encrypted_backup_comes_back_with_its_key_only(
     stored = {each: direct.get(each) for each in direct.keys(folder)}
     for each, content in stored.items():
         assert each.endswith(MANIFEST) == (not content.startswith(b"tiphys\x00\x01")), each
+        if each.endswith(MANIFEST):  # the names of the server's privileges, such as CREATE, are not secret
+            document = json.loads(content)
+            del document["settings"]["privileges"]
+            content = json.dumps(document).encode()
         assert b"note" not in content and b"CREATE" not in content, each
     drop(target)
     for wrong, said in (("", "no key is given; expected the key of fingerprint"), (fresh(), "the Secret .* has")):

@@ -69,7 +69,7 @@ def clear(admin: Any) -> None:
         query(admin, f"DROP USER {quote(user)}@{quote(host)}")
     for (space,) in query(admin, "SELECT name FROM information_schema.innodb_tablespaces WHERE name LIKE 'space %'"):
         query(admin, f"DROP TABLESPACE {quote(space)}")
-    query(admin, "RESET PERSIST IF EXISTS partial_revokes")
+    query(admin, "RESET PERSIST")
     for setting in (*TARGET_SETTINGS, "partial_revokes", "log_bin_trust_function_creators"):
         query(admin, f"SET GLOBAL {setting.split()[0]} = DEFAULT")
 

@@ -18,7 +18,7 @@ from steps.errors import Refused, StepError, Temporary
 from steps.health.prepared_xa import judge_prepared, read_long_prepared
 from steps.health.read_servers import read_server
 from steps.mysql.connection import session
-from steps.restore import live_source, recovery
+from steps.restore import conflicts, live_source, recovery
 from steps.restore.load import restore_from
 from steps.restore.rows import Target
 from steps.restore.settings import prepare_cluster
@@ -131,14 +131,14 @@ def test_statements_that_succeed_either_way_give_the_sources_privileges(bank, so
 def test_a_replay_that_fails_puts_the_relaxed_settings_back_and_keeps_the_scheduler_off(bank, copy):
     bank.back_up()
     bank.commit("CREATE USER clerk")
-    granted = bank.commit("GRANT INSERT ON bank.* TO clerk")
+    bank.commit("SET sql_log_bin = 0", "GRANT INSERT ON bank.* TO clerk")
     revoked = bank.commit("REVOKE INSERT ON bank.* FROM clerk")
     sql(copy, "SET PERSIST replica_parallel_workers = 3")
     with pytest.raises(StepError, match="1141"):
-        recover(bank, copy, target={"skip": granted})
+        recover(bank, copy)
     assert persisted(copy) == {"event_scheduler": "OFF", "replica_parallel_workers": "32"}
     assert sql(copy, "SELECT @@partial_revokes, @@innodb_strict_mode") == [(0, 1)]
-    recover(bank, copy, target={"skip": granted | revoked})
+    recover(bank, copy, target={"skip": revoked})
     assert persisted(copy) == {"replica_parallel_workers": "3"}
 
 
@@ -244,7 +244,7 @@ def test_the_scheduler_stays_off_if_the_server_restarts_during_a_recovery(bank, 
     bank.back_up()
     bank.commit("UPDATE bank.t SET n = 11")
     with monkeypatch.context() as patch, pytest.raises(Temporary):
-        patch.setattr(recovery, "replay", crash)
+        patch.setattr(conflicts, "replay", crash)
         recover(bank, copy)
     copy.start()
     copy.wait()

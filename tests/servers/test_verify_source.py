@@ -173,8 +173,9 @@ def test_under_a_write_load_the_copy_equals_a_secondary_and_the_limits_are_state
     rates, amounts = zip(*charged, strict=True)
     assert set(rates) == {10_000} and sum(amounts) == result.bytes > 15_000 and max(amounts) < 10_000
     stated = " ".join(result.expected)
-    for name in ("shop.logs", "`keyless`", "`broken`", "`later`", "`archive`", "'app'@'%'", "`shop`.`gone` TO"):
+    for name in ("shop.logs", "`keyless`", "`broken`", "`later`", "`archive`", "'app'@'%'"):
         assert name in stated
+    assert "`gone`" not in stated, "a recovery restores the grant on a dropped table"
 
 
 def test_one_row_changed_without_binary_logging_names_its_table_and_key_range(shop):
