@@ -85,6 +85,8 @@ class Shop:
     def _archivers(self):
         runs = self.platform.kube.all("workflows")
         ours = [run for run in runs if run["spec"].get("workflowTemplateRef", {}).get("name") == "archive-binlogs"]
+        cluster = {"name": "cluster", "value": self.cluster}
+        ours = [run for run in ours if cluster in run["spec"]["arguments"]["parameters"]]
         return [run for run in ours if run.get("status", {}).get("phase") == "Running"]
 
     def drop_orders(self):
