@@ -24,11 +24,12 @@ from steps.restore.rows import Target
 
 _DATA_ERRORS = frozenset(
     {1032, 1048, 1062, 1138, 1264, 1265, 1406, 1451, 1452, 1526, 3819, 13146}  # rows and constraints
-    | {1050, 1051, 1054, 1060, 1061, 1068, 1072, 1091, 1146, 1356, 1553, 1701, 1824, 1826, 3730, 3822}  # definitions
+    | {1050, 1051, 1054, 1060, 1061, 1068, 1072, 1091, 1146, 1356, 3822}  # definitions
+    | {1506, 1553, 1701, 1822, 1824, 1826, 3730, 3734, 3780}  # foreign keys
     | {1481, 1493, 1503, 1507, 1517, 1737}  # partitions
     | {1304, 1305, 1359, 1360, 1396, 1410, 1537, 1539}  # programs and accounts
 )
-"""Errors of the applier that a skipped transaction can cause. Others, such as a full disk, always stop the replay."""
+"""Errors of the applier that a skip or an exclude can cause. Others, such as a full disk, always stop the replay."""
 
 
 def foresee(
@@ -72,11 +73,12 @@ def replay_around_conflicts(
             run = partial(replay, target.host, target.credentials, plan, Keyring.read(os.environ), script)
             return replay_relaxed(connection, target, state, run), [conflict.subject for conflict in script.conflicts]
         except TransactionRefused as error:
-            if not plan.skipped or error.number not in _DATA_ERRORS or state.refused.get(error.gtid) == "":
+            partial_copy = plan.skipped or plan.backup.exclude
+            if not partial_copy or error.number not in _DATA_ERRORS or state.refused.get(error.gtid) == "":
                 raise
             if not accept_missing:
                 raise StepError(
-                    f"{error} If a skipped transaction is the cause, accept-missing=true leaves out this and all later "
+                    f"{error} If a skip or an exclude is the cause, accept-missing=true leaves out this and all later "
                     "changes of the affected tables, and names them."
                 ) from error
             log("transaction-refused", gtid=error.gtid, error=error.number, reason=error.detail)

@@ -57,13 +57,23 @@ def check_history(seed, source, copy, bucket):
         recovered = read_state(copy.address, ROOT.user, ROOT.password)
         wanted = Selection(exclude=exclude)
         assert [key for key in recovered if key[0] == "tables" and not wanted.table(*key[1:])] == []
-        assert differences(comparable(oracle, wanted, named), comparable(recovered, wanted, named)) == []
+        exempt = named | (parents_of_excluded(oracle, wanted) if skipped else set())
+        assert differences(comparable(oracle, wanted, exempt), comparable(recovered, wanted, exempt)) == []
         assert (done.verdict == "complete") == (not named)
         assert done.verdict == "complete" or skipped or exclude
     except Exception as error:
         error.add_note(f"seed {seed}, exclude {exclude}\n{script}")
         raise
     return " and ".join(filter(None, [skipped and "skips", exclude and "excludes"])) or "plain", done.verdict
+
+
+def parents_of_excluded(oracle, wanted):
+    """Return the tables on which the oracle can refuse a statement because it has kept rows that the copy excludes."""
+    return {
+        (key["unique_constraint_schema"], key["referenced_table_name"])
+        for (kind, *name), key in oracle.items()
+        if kind == "referential_constraints" and not wanted.table(*name[:2])
+    }
 
 
 def comparable(state, wanted, named):
