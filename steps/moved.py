@@ -90,7 +90,7 @@ class MovedModules(MetaPathFinder, Loader):
             if not module_name or name.startswith("__"):
                 raise AttributeError(f"module {old!r} has no attribute {name!r}")
             value = getattr(importlib.import_module(module_name), new_name or name)
-            _warn(f"{old}.{name} is {module_name}.{new_name or name} now")
+            _warn(f"{old}.{name} has moved to {module_name}.{new_name or name}")
             return value
 
         module.__getattr__ = find  # type: ignore[method-assign]
@@ -113,7 +113,7 @@ class _Alias:
 
     def __init__(self, owner: type, old: str, new: str) -> None:
         self._owner, self._old, self._new = owner, old, new
-        self._message = f"{owner.__name__}.{old} is {owner.__name__}.{new} now"
+        self._message = f"{owner.__name__}.{old} was renamed to {owner.__name__}.{new}"
 
     def __get__(self, instance: object, cls: type) -> Any:
         if _defining_class(cls, self._old) is not self._owner and self._new in vars(self._owner):
@@ -213,7 +213,7 @@ def _link_overrides(cls: type[object], renames: dict[str, str]) -> None:
                 # Python hides most DeprecationWarnings, and an override must not be ignored silently.
                 _warn(f"{cls.__name__} defines both {old} and its new name {new}: only {new} is used", RuntimeWarning)
                 continue
-            _warn(f"{cls.__name__} overrides {old}, which is {new} now")
+            _warn(f"{cls.__name__} overrides {old}, which was renamed to {new}")
             setattr(cls, new, defined[old])
         if new in vars(cls):
             setattr(cls, old, _Alias(cls, old, new))
@@ -228,7 +228,7 @@ def _with_old_keywords(function: _Function, name: str, renames: dict[str, str]) 
     def call(*arguments: Any, **keywords: Any) -> Any:
         for old in renames:
             if old in keywords:
-                _warn(f"{name}({old}=) is {name}({renames[old]}=) now")
+                _warn(f"{name}({old}=) was renamed to {name}({renames[old]}=)")
                 keywords[renames[old]] = keywords.pop(old)
         return function(*arguments, **keywords)
 
@@ -247,7 +247,7 @@ def _with_adapter(function: _Function, name: str, adapter_path: str) -> _Functio
         if not _accepts(adapter, function, *arguments, **keywords):
             return function(*arguments, **keywords)
         if not _accepts(function, *arguments, **keywords):
-            _warn(f"{name} takes other parameters now; this call is converted by {adapter_path}")
+            _warn(f"{name} has a new signature; this call is converted by {adapter_path}")
         return adapter(function, *arguments, **keywords)
 
     return call

@@ -72,7 +72,10 @@ class Witness:
         try:
             found = self._read_until(gtid, primary, known)
         except StepError as error:
-            log("warning-given", message=f"{pod} is archived without comparing it with {primary.pod}: {error}")
+            log(
+                "warning-given",
+                message=f"{pod} is being archived, but could not be compared with {primary.pod}: {error}",
+            )
             self._primary = None
             self.close()
             return

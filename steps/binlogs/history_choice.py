@@ -41,7 +41,7 @@ def choose_history(
         )
     else:
         problem = (
-            f"no binlog archive continues a backup of {name}. Point-in-time recovery requires the label "
+            f"no binlog archive can be replayed on a backup of {name}. Point-in-time recovery requires the label "
             'tiphys.dev/binlogs: "on" and a backup created without `include`. Omit `until` to restore only the '
             "backup"
         )

@@ -150,7 +150,10 @@ def plan_recovery(
         except Temporary:
             raise
         except StepError as error:
-            log("warning-given", message=f"{backup.name} is more complete than {newest.name}, but unusable. {error}")
+            log(
+                "warning-given",
+                message=f"{backup.name} is more complete than {newest.name}, but it cannot be used. {error}",
+            )
     return plan_from(newest)
 
 
@@ -250,7 +253,7 @@ def _choose_backups(
     if not usable:
         point = "the transactions in skip-gtid" if target.skip else "that time"
         raise Refused.because(
-            [f"the archive continues no backup from before {point}. {_recovery_advice(extent, backups)}"]
+            [f"the archive cannot be replayed on any backup from before {point}. {_recovery_advice(extent, backups)}"]
         )
     intact = [backup for backup in usable if backup.verdict != FAIL]
     newest = (intact or usable)[0]

@@ -66,39 +66,42 @@ class DeployClusterOutputs:
     "--version",
     type=VERSION,
     default=None,
-    help="MySQL version. Empty: the operator's default, which is the newest version that it supports.",
+    help="MySQL version. If empty, the operator uses the newest version that it supports.",
 )
 @option(
     "--mycnf",
     type=SETTINGS,
     default=None,
-    help="Server settings of a new cluster, as name=value pairs separated by semicolons. Empty: the defaults.",
+    help="Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the defaults apply.",
 )
 @option("--storage", type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
 @option(
     "--environment",
     type=click.Choice(["test", "production", KEEP]),
     default=KEEP,
-    help="Purpose of the cluster. In production, drills need an approval. keep: no change, or test for a new cluster.",
+    help="Purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not "
+    "changed, and a new one is set to test.",
 )
 @option(
     "--drills",
     type=click.Choice(["allowed", "forbidden", KEEP]),
     default=KEEP,
-    help="Whether drills may inject faults into this cluster. keep: no change, or allowed for a new cluster.",
+    help="Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a "
+    "new one allows drills.",
 )
 @option(
     "--backups",
     type=click.Choice(["on", "off", KEEP]),
     default=KEEP,
-    help="Whether backups of this cluster are created, verified and pruned on schedule. keep: no change, or "
-    "off for a new cluster.",
+    help="Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing "
+    "cluster is not changed, and a new one is set to off.",
 )
 @option(
     "--binlogs",
     type=click.Choice(["on", "off", KEEP]),
     default=KEEP,
-    help="Whether every transaction is archived for point-in-time recovery. keep: no change, or off for a new cluster.",
+    help="Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster is not "
+    "changed, and a new one is set to off.",
 )
 @option(
     "--timeout-seconds",

@@ -192,7 +192,7 @@ def _drill(
     if report is not None and child is not None and report["verdict"] == Outcome.PASS and child.phase in FAILED:
         # A step failed after the report was written, so the fault may not have been undone.
         reason = (
-            f"The drill's report is a PASS, but its run ended in phase {child.phase}: {child.message or 'no message'}."
+            f"The drill's verdict is PASS, but its run ended in phase {child.phase}: {child.message or 'no message'}."
         )
         report = {**report, "verdict": Outcome.FAIL, "sentence": reason, "reasons": [reason]}
     if report is not None:

@@ -175,7 +175,9 @@ def _decide(pod: Object, policy: Policy) -> Decision:
         )
     if owner is None and not policy.unmanaged:
         return decision(Action.REFUSE, "has no controller and would not be recreated; set force=true to allow this")
-    return decision(Action.EVICT, f"loses its emptyDir {', '.join(volumes)}" if volumes and not is_of_cluster else "")
+    return decision(
+        Action.EVICT, f"loses the data in its emptyDir {', '.join(volumes)}" if volumes and not is_of_cluster else ""
+    )
 
 
 def drain_timeout(decisions: Sequence[Decision]) -> int:

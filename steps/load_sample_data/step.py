@@ -28,7 +28,10 @@ class LoadSampleDataOutputs:
     rows_per_second: int = parameter("Rows written per second.", is_global=True)
     seconds: float = parameter("Seconds until the last commit.", is_global=True)
     seconds_applied: float = parameter("Seconds until every ONLINE member had applied all rows.", is_global=True)
-    change: str = parameter("The action taken: nothing, resumed or made.", is_global=True)
+    change: str = parameter(
+        "The action taken: made (the data was loaded), resumed (an interrupted load was completed) or nothing.",
+        is_global=True,
+    )
 
 
 @step("load-sample-data")

@@ -44,7 +44,7 @@ def from_values(values: Any) -> ClusterLock:
     texts = {name: values.get(name, "") for name in ("workflow", "fault", "since", "expires")}
     previous_state = values.get("before", {})
     if not isinstance(previous_state, dict) or not all(isinstance(text, str) for text in texts.values()):
-        raise TypeError(f"a lock must have string fields and an object `before`, not {values!r}")
+        raise TypeError(f"a lock must have string fields, and `before` must be an object; got {values!r}")
     return ClusterLock(previous_state=previous_state, **texts)
 
 

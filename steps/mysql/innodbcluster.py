@@ -244,7 +244,10 @@ def compare(cluster: Object, request: ClusterRequest) -> Difference:
 def even_count_warning(servers: int) -> str:
     """Return a warning if the server count is 1 or even, and an empty string otherwise."""
     if servers == 2:
-        return "2 servers tolerate no failure: if one fails, the other loses quorum and rejects writes; 3 tolerate one"
+        return (
+            "2 servers tolerate no failure: if one fails, the other loses quorum and rejects writes; 3 servers "
+            "tolerate one failure"
+        )
     if servers % 2 == 0:
         return (
             f"{servers} servers tolerate no more failures than {servers - 1} servers ({(servers - 1) // 2}); an odd "

@@ -187,7 +187,13 @@ class OldVolumes:
             log("transaction-copy-started", pod=pod, source=source, gtids=missing[pod, source])
             if error := servers[pod].copy(servers[source], missing[pod, source]):
                 if pod == first:
-                    raise refusal(missing, first, [source], self.kube.namespace, f"{first} cannot copy them: {error}. ")
+                    raise refusal(
+                        missing,
+                        first,
+                        [source],
+                        self.kube.namespace,
+                        f"{first} cannot copy the missing transactions: {error}. ",
+                    )
                 log("transaction-copy-failed", pod=pod, source=source, error=error)
                 self.not_copied.add(pod)
         return f"copying transactions from {source} to {', '.join(copying)}" if copying else ""

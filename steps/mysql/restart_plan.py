@@ -164,7 +164,7 @@ def too_few_servers(servers: int) -> list[str]:
     risk = (
         "the cluster has only one server, so the database is down while it restarts"
         if servers == 1
-        else f"without one of its {servers} servers the group has no quorum (2 needed)"
+        else f"the group loses quorum while one of its {servers} servers is down (2 are required)"
     )
     return [f"{risk}: set allow-outage=true to accept that, or scale the cluster to 3 servers or more"]
 

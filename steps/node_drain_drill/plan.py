@@ -129,9 +129,11 @@ def _describe_eviction(inventory: NodeInventory, decision: Decision) -> str:
     if budgets:
         parts.append("budget " + " and ".join(budget.name.partition("/")[2] for budget in budgets))
     if claims := inventory.unmovable_claims.get(decision.uid):
-        parts.append(f"its volume ({', '.join(claims)}) is bound to this node, so it stays Pending until the uncordon")
+        parts.append(
+            f"its volume ({', '.join(claims)}) is bound to this node, so it stays Pending until the node is uncordoned"
+        )
     elif not inventory.alternative_nodes.get(decision.uid, inventory.open_nodes):
-        parts.append("no other node can run it, so it stays Pending until the uncordon")
+        parts.append("no other node can run it, so it stays Pending until the node is uncordoned")
     return ", ".join(parts)
 
 
@@ -152,7 +154,7 @@ def _skipped_pods(inventory: NodeInventory) -> Iterator[tuple[str, str]]:
 
 def _other_nodes(inventory: NodeInventory) -> str:
     if not inventory.open_nodes:
-        return "no other node is schedulable, so evicted pods wait for the uncordon"
+        return "no other node is schedulable, so evicted pods wait until the node is uncordoned"
     names = ", ".join(inventory.open_nodes[:6]) + (
         f" and {len(inventory.open_nodes) - 6} more" if inventory.open_nodes[6:] else ""
     )

@@ -44,14 +44,20 @@ from steps.s3.bucket import Bucket
 @option("--start-with", type=click.IntRange(1, 9), default=1, help="Number of servers during the load.")
 @option("--routers", type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers.")
 @option("--storage", type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
-@option("--version", type=VERSION, default=None, help="MySQL version. Empty: the operator's default.")
+@option("--version", type=VERSION, default=None, help="MySQL version. If empty, the operator's default is used.")
 @option("--mycnf", type=SETTINGS, default=None, help="Server settings that replace those of the source.")
-@option("--environment", type=click.Choice(["test", "production", KEEP]), default=KEEP, help="keep: as the source.")
+@option(
+    "--environment",
+    type=click.Choice(["test", "production", KEEP]),
+    default=KEEP,
+    help="Purpose of the cluster. With keep, the source's label is copied.",
+)
 @option(
     "--drills",
     type=click.Choice(["allowed", "forbidden", KEEP]),
     default=KEEP,
-    help="keep: as the source, but forbidden in production.",
+    help="Whether drills may inject faults. With keep, the source's label is copied, but drills are forbidden in "
+    "production.",
 )
 def create_copy(
     namespace: str,

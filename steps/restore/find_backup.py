@@ -44,7 +44,9 @@ class FindBackupOutputs:
     servers: int = parameter(
         "Server count for deploy-cluster. It is 1 if the other servers will be cloned later.", default=3
     )
-    mycnf: str = parameter("Settings for deploy-cluster: the requested ones plus the source server's.", default="")
+    mycnf: str = parameter(
+        "Settings for deploy-cluster: the requested ones plus those of the source server.", default=""
+    )
     routers: int = parameter("Router count for deploy-cluster.", default=DEFAULT_REQUEST.routers)
     storage: str = parameter("Volume size for deploy-cluster.", default=DEFAULT_REQUEST.storage)
     overrides: str = parameter("Settings for create-copy, which replace those of the copied mycnf.", default="")
@@ -66,22 +68,25 @@ class FindBackupOutputs:
     "--version",
     type=VERSION,
     default=None,
-    help="MySQL version. Empty: the version of the server that was backed up.",
+    help="MySQL version. If empty, the version of the server that was backed up is used.",
 )
 @recovery_options
-@option("--servers", type=click.IntRange(1, 9), default=3, help="Number of MySQL servers; odd numbers are best.")
+@option(
+    "--servers", type=click.IntRange(1, 9), default=3, help="Number of MySQL servers. An odd number is recommended."
+)
 @option(
     "--clone",
     type=click.Choice(["auto", "always", "never"]),
     default="auto",
-    help="Load one server and clone the others from it, which is faster for large backups. auto: clone if "
-    "the backup has at least 1 GiB of rows.",
+    help="Load one server and clone the others from it, which is faster for large backups. With auto, servers are "
+    "cloned if the backup has at least 1 GiB of rows.",
 )
 @option(
     "--mycnf",
     type=SETTINGS,
     default=None,
-    help="Server settings of a new cluster: name=value, separated by semicolons. They are added to the backup's.",
+    help="Server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the "
+    "backup's settings.",
 )
 @request.accept_missing
 @like

@@ -26,8 +26,8 @@ like = option(
     type=CLUSTER_NAME,
     default=None,
     help="Copy storage, resources, mycnf, TLS, placement, service account and size from the spec in the backup "
-    "(backup) or from the cluster with this name. Parameters that differ from their defaults win. Empty: a plain "
-    "cluster.",
+    "(backup) or from the cluster with this name. Parameters that differ from their defaults take precedence. If "
+    "empty, no spec is copied.",
 )
 
 

@@ -58,7 +58,9 @@ class RestoreOutputs:
         "How the files were verified: sha256, or lengths if the dump has no tiphys.json.",
         is_global=True,
     )
-    verdict: str = parameter("complete, or incomplete if the server refused some objects.", is_global=True)
+    verdict: str = parameter(
+        "Result of the restore: complete, or incomplete if the server refused some objects.", is_global=True
+    )
     missing_objects: str = parameter("Objects that are missing or incomplete, separated by commas.", is_global=True)
     members_online: int = parameter("Number of members that are ONLINE.", is_global=True, default=1)
     transactions: int = parameter("Transactions replayed from the binlog archive.", is_global=True, default=0)

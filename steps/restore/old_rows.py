@@ -48,7 +48,7 @@ def _compare(connection: Any, old: Name, new: Name) -> tuple[str, str]:
     if not old_columns:
         return "", ""
     if not new_columns:
-        reason = "only here, because the table was not restored"
+        reason = "the rows exist only here, because the table was not restored"
     elif not key or set(key) != set(new_key):
         reason = "not compared, because the tables have no common primary key"
     else:
@@ -77,9 +77,9 @@ def _compare_by_key(
     parts = []
     if only:
         span = "" if first is None else f" ({key[0]} {first}{f' to {last}' if last != first else ''})"
-        parts.append(f"{_rows(int(only))} only here{span}")
+        parts.append(f"{_rows(int(only))} only in this table{span}")
     if changed:
-        parts.append(f"{_rows(int(changed))} with other values")
+        parts.append(f"{_rows(int(changed))} with different values")
     return ", ".join(parts), f"SELECT o.* {joined} WHERE NOT ({same})"
 
 

@@ -152,7 +152,7 @@ def _check_progress(connection: Any, plan: RecoveryPlan, state: RecoveryState) -
     if state.backup != plan.backup.name:
         done = f"began with backup {state.backup}, not {plan.backup.name}"
     elif unwanted := _beyond_backup(connection, plan) - plan.gtids - skipped:
-        done = f"has applied {unwanted} already"
+        done = f"has already applied {unwanted}"
     elif left_out := skipped & plan.gtids:
         done = f"has left out {left_out}"
     else:

@@ -33,14 +33,14 @@ from_cluster = option(
     "--from-cluster",
     type=CLUSTER_NAME,
     default=None,
-    help="Cluster that backup=latest refers to. Empty: the cluster to restore into.",
+    help="Cluster that backup=latest refers to. If empty, it is the cluster that is being restored.",
 )
 schemas = option(
     "--schemas",
     type=SCHEMA_NAMES,
     default=None,
-    help="Schemas to restore, separated by commas. If both schemas and tables are empty: everything, with "
-    "accounts and grants.",
+    help="Schemas to restore, separated by commas. If both schemas and tables are empty, everything is restored, "
+    "including accounts and grants.",
 )
 tables = option(
     "--tables",
@@ -59,7 +59,7 @@ accept_missing = option(
     type=click.BOOL,
     default=False,
     help="Succeed even if the server refuses some objects of the backup, or if they conflict with skipped transactions "
-    "or excluded tables. They are listed in any case.",
+    "or excluded tables. These objects are always listed in the result.",
 )
 
 

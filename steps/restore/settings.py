@@ -31,8 +31,8 @@ UNION SELECT IF(@@global.innodb_strict_mode, 'ON', 'OFF')
 """
 STRICT_MODE_FIX = "Run set-config with settings=innodb_strict_mode=OFF, then rolling-restart"
 _STRICT_SECONDARIES = (
-    "the backup's server had innodb_strict_mode=OFF, but the secondaries of this cluster run with ON and would "
-    f"leave the group when a table needs OFF. {STRICT_MODE_FIX}; or restore into a new cluster with create=true"
+    "the backup's server had innodb_strict_mode=OFF, but the secondaries of this cluster run with ON and would leave "
+    f"the group if a table needs OFF. {STRICT_MODE_FIX}. Alternatively, restore into a new cluster with create=true"
 )
 
 

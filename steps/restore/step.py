@@ -72,13 +72,14 @@ PRIMARY_SECONDS = 120.0
     "--grow-to",
     type=click.IntRange(1, 9),
     default=1,
-    help="With create: the final number of servers for a single-server cluster. The new servers clone the first.",
+    help="Number of servers to scale a single-server cluster to after the load, if create is set. The new servers "
+    "clone the first.",
 )
 @option(
     "--keep-events-disabled",
     type=click.BOOL,
     default=False,
-    help="Restore scheduled events disabled, so that none of them deletes or changes the restored rows.",
+    help="Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.",
 )
 @like
 def restore(

@@ -58,8 +58,9 @@ class Swap:
         )
         if taken:
             raise Refused(
-                f"The restored tables need names that other tables use: {', '.join(taken[:20])}. These names are "
-                "unique per schema. Give those objects other names, then run the restore again."
+                "Other tables already use trigger or constraint names that the restored tables need: "
+                f"{', '.join(taken[:20])}. These names must be unique within a schema. Rename those objects, then run "
+                "the restore again."
             )
 
     def run(self, connection: Any) -> None:

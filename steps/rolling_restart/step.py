@@ -144,21 +144,22 @@ class RunSummary:
     "--method",
     type=click.Choice([method.value for method in Method]),
     default=Method.POD.value,
-    help="Scope of each restart. pod: evict the pod, so that changes to a ConfigMap or the pod template "
-    "take effect. server: restart only mysqld, which is enough for SET PERSIST_ONLY.",
+    help="Scope of each restart. With pod, the pod is evicted, so that changes to a ConfigMap or the pod template "
+    "take effect. With server, only mysqld restarts, which is enough for SET PERSIST_ONLY.",
 )
 @option(
     "--since",
     type=MOMENT,
     default=None,
     help="Skip members that were restarted at or after this time. To resume a failed run, use its since "
-    "output. Empty: restart all members.",
+    "output. If empty, all members are restarted.",
 )
 @option(
     "--member-timeout-seconds",
     type=click.IntRange(0, 7200),
     default=0,
-    help="Timeout in seconds for one member to shut down, start and catch up. 0: the pod's grace period plus 600 s.",
+    help="Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 "
+    "s.",
 )
 @option(
     "--measure",

@@ -55,10 +55,21 @@ class ScaleClusterOutputs:
     "--workflow",
     type=OBJECT_NAME,
     default=None,
-    help="Name of the workflow, which owns the cluster lock. Empty: $TIPHYS_WORKFLOW, or else a generated name.",
+    help="Name of the workflow, which owns the cluster lock. If empty, $TIPHYS_WORKFLOW is used, or else a generated "
+    "name.",
 )
-@option("--servers", type=click.IntRange(1, 9), default=None, help="New number of MySQL servers. Empty: no change.")
-@option("--routers", type=click.IntRange(0, 9), default=None, help="New number of Routers. Empty: no change.")
+@option(
+    "--servers",
+    type=click.IntRange(1, 9),
+    default=None,
+    help="New number of MySQL servers. If empty, the number is not changed.",
+)
+@option(
+    "--routers",
+    type=click.IntRange(0, 9),
+    default=None,
+    help="New number of Routers. If empty, the number is not changed.",
+)
 @option(
     "--delete-claims",
     type=click.BOOL,

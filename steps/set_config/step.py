@@ -60,14 +60,15 @@ class SetConfigOutputs:
     "--settings",
     default=None,
     help="Variables to set, as name=value pairs on separate lines or separated by semicolons or commas, or "
-    "as a my.cnf fragment. name=DEFAULT removes a setting. Empty: correct any differences from "
+    "as a my.cnf fragment. name=DEFAULT removes a setting. If empty, the run corrects any differences from "
     "spec.mycnf on the members and in the ConfigMap.",
 )
 @option(
     "--member-timeout-seconds",
     type=click.IntRange(0, 7200),
     default=0,
-    help="Timeout in seconds for one member to restart for a static setting. 0: the pod's grace period plus 600 s.",
+    help="Timeout in seconds for one member to restart for a static setting. 0 means the pod's grace period plus 600 "
+    "s.",
 )
 @allow_restart_outage
 @dry_run_option

@@ -118,7 +118,7 @@ def _group_findings(inventory: GroupInventory, mode: Mode) -> list[Finding]:
             Finding(
                 "members",
                 f"{topology.summary()}{'; ' + silent if silent else ''}, expected {needed} of {topology.expected} "
-                "ONLINE and none that is joining or UNREACHABLE",
+                "ONLINE, with no member joining or UNREACHABLE",
                 "An absent member keeps the old mode and could not rejoin",
                 "run check-cluster and repair the member",
             )

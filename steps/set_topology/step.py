@@ -49,7 +49,9 @@ class SetTopologyOutputs:
     primaries: str = parameter("Pods that accept writes afterwards, separated by commas.", is_global=True)
     goes_back: bool = parameter("Whether the run waits for the lifetime to end and then switches back.")
     wait: str = parameter("The lifetime in Argo's duration format, such as 1800s.")
-    expires: str = parameter("Time at which the cluster switches back. Empty: never.", is_global=True)
+    expires: str = parameter(
+        "Time at which the cluster switches back. Empty if it does not switch back.", is_global=True
+    )
     summary: str = parameter("Summary of the switch or the dry run, with any findings.", is_global=True)
 
 
@@ -60,20 +62,21 @@ class SetTopologyOutputs:
     "--mode",
     required=True,
     type=click.Choice([mode.value for mode in Mode]),
-    help="New mode of the group. multi-primary: every member accepts writes. single-primary: only one does.",
+    help="New mode of the group. With multi-primary, every member accepts writes. With single-primary, only one does.",
 )
 @option(
     "--primary",
     type=OBJECT_NAME,
     default=None,
-    help="Pod of the new primary, for mode=single-primary. Empty: the previous primary, or else the best member.",
+    help="Pod of the new primary, for mode=single-primary. If empty, the previous primary is chosen, or else the best "
+    "candidate.",
 )
 @option(
     "--lifetime",
     type=LIFETIME,
     default=None,
-    help="Duration of multi-primary mode, such as 30m or 1h30m. The cluster then switches back, even if the "
-    "run was stopped. Empty: until you run set-topology with single-primary. In multi-primary mode, "
+    help="Duration of multi-primary mode, such as 30m or 1h30m. The cluster then switches back, even if the run was "
+    "stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary mode, "
     "Oracle's operator cannot rejoin failed members.",
 )
 @option(
@@ -86,7 +89,7 @@ class SetTopologyOutputs:
     "--timeout-seconds",
     type=click.IntRange(5, 3600),
     default=120,
-    help="Timeout for the switch in seconds. The Routers then get the same time to follow.",
+    help="Timeout for the switch in seconds. The same timeout then applies to the Routers.",
 )
 @dry_run_option
 def set_topology(

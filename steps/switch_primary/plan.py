@@ -40,7 +40,7 @@ class Candidate:
         return self.member.pod or self.member.host
 
     def __str__(self) -> str:
-        description = f"weight {'unknown' if self.weight is None else self.weight}, {self.queue} to apply"
+        description = f"weight {'unknown' if self.weight is None else self.weight}, applier queue {self.queue}"
         description += f", node {self.node}" if self.node else ""
         return "; ".join([description, *self.obstacles])
 

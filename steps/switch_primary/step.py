@@ -71,8 +71,8 @@ class SwitchPrimaryOutputs:
     "--to",
     type=OBJECT_NAME,
     default=None,
-    help="Pod of the new primary. Empty: among the members that are ONLINE, caught up and on a healthy "
-    "node, the one with the highest group_replication_member_weight, then the least lag.",
+    help="Pod of the new primary. If empty, it is chosen from the members that are ONLINE, caught up and on a healthy "
+    "node, by highest group_replication_member_weight and then by least lag.",
 )
 @option(
     "--measure",
@@ -93,8 +93,8 @@ class SwitchPrimaryOutputs:
     "--timeout-seconds",
     type=click.IntRange(5, 3600),
     default=60,
-    help="Timeout for the switch in seconds, in addition to transaction-seconds. The Routers then get the "
-    "same time to follow.",
+    help="Timeout for the switch in seconds, in addition to transaction-seconds. The same timeout then applies to the "
+    "Routers.",
 )
 @dry_run_option
 def switch_primary(

@@ -219,7 +219,10 @@ def _accounts(inventory: Inventory, current: Version, target: Version) -> list[F
             )
             findings.append(Finding("account", f"{names} log in with {plugin}", means))
         elif plugin == NATIVE and current.series < (8, 4) <= target.series and not _native_password_enabled(inventory):
-            means = "8.4 disables it by default; set mysql_native_password=ON, or ALTER USER to caching_sha2_password"
+            means = (
+                "8.4 disables it by default; set mysql_native_password=ON, or use ALTER USER to switch to "
+                "caching_sha2_password"
+            )
             findings.append(Finding("account", f"{names} log in with {plugin}", means))
         elif plugin == "sha256_password":
             means = "it is deprecated and will be removed in a later series; use caching_sha2_password"

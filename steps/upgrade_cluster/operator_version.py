@@ -70,7 +70,7 @@ def _candidates(deployments: Sequence[Object], cluster: Object, servers: Sequenc
             yield Operator(tag, f"the sidecar of {name_of(pod)}")
     annotation = str((cluster["metadata"].get("annotations") or {}).get(ANNOTATION) or "")
     if _TAG.fullmatch(annotation):
-        yield Operator(annotation, "the annotation from the cluster's creation")
+        yield Operator(annotation, "the annotation that was set when the cluster was created")
 
 
 def _tag(pod_spec: dict[str, Any], container: str) -> str:

@@ -34,8 +34,8 @@ def git_change(cluster: Object, target: str) -> str:
     if (cluster["spec"].get("router") or {}).get("version") is not None:
         spec["router"] = {"version": target}
     advice = (
-        "Make it after the upgrade has succeeded and before the manifest is applied again, because the old image on "
-        "upgraded data files can destroy the data."
+        "Make the change after the upgrade has succeeded and before the manifest is applied again, because the old "
+        "image on upgraded data files can destroy the data."
     )
     return gitops.announce(cluster, spec, advice)
 

@@ -66,13 +66,13 @@ age_option = option(
     "--backup-max-age",
     type=AGE,
     default="24h",
-    help="Maximum age of the newest good backup of the whole cluster, such as 24h. 0: no backup is needed.",
+    help="Maximum age of the newest good backup of the whole cluster, such as 24h. 0 means that no backup is required.",
 )
 make_option = option(
     "--make-backup",
     type=click.BOOL,
     default=False,
-    help="Create a backup first if none is recent enough. Otherwise the upgrade is refused in that case.",
+    help="Create a backup first if none is recent enough. Without this option, such an upgrade is refused.",
 )
 accept_option = option(
     "--accept",
@@ -185,7 +185,8 @@ def check_upgrade(
     "--member-timeout-seconds",
     type=click.IntRange(0, 7200),
     default=0,
-    help="Timeout in seconds for one member to shut down, start and catch up. 0: the pod's grace period plus 600 s.",
+    help="Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period "
+    "plus 600 s.",
 )
 @allow_restart_outage
 @sync_option
@@ -276,7 +277,7 @@ def upgrade_cluster(
     outputs = replace(_outputs(kube, credentials, run), git_change=change)
     if outputs.lost_writes:
         raise VerdictFail(
-            f"All members now run {version}, but {count(outputs.lost_writes, 'acknowledged write')} from during the "
+            f"All members now run {version}, but {count(outputs.lost_writes, 'acknowledged write')} made during the "
             "upgrade could not be found on every member. Run check-cluster.",
             outputs,
         )

@@ -117,7 +117,7 @@ def tiles(result: Result) -> list[Tile]:
         chunks = sum(table.chunks for table in checks.tables)
         same = sum(table.same for table in checks.tables)
         uncompared = sum(table.uncompared for table in checks.tables)
-        note = "the rest could only be counted" if uncompared else "compared byte by byte"
+        note = "only row counts were compared for the rest" if uncompared else "compared byte by byte"
         value = f"{same:,} of {chunks:,}" if same < chunks else f"{chunks:,}"
         summary.append(
             Tile("Matching chunks", value, note, "bad" if same + uncompared < chunks else "" if uncompared else "good")

@@ -35,7 +35,7 @@ from steps.verify_backup.scratch_spec import stored_spec
 
 RPO_HELP = (
     "Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks "
-    "(0 if none). Without a verified archive, the age of the data in the backup."
+    "(0 if none). Without a verified archive, it is the age of the data in the backup."
 )
 
 
@@ -50,7 +50,10 @@ class VerifyPrepareOutputs:
 @step("verify-prepare")
 @target_options
 @option(
-    "--backup", type=OBJECT_NAME, default="latest", help="Name of the backup, or latest: the newest one of the cluster."
+    "--backup",
+    type=OBJECT_NAME,
+    default="latest",
+    help="Name of the backup, or latest for the cluster's newest backup.",
 )
 @option(
     "--mode",
@@ -63,7 +66,8 @@ class VerifyPrepareOutputs:
     "--queries",
     type=OBJECT_NAME,
     default=None,
-    help="ConfigMap with your own queries and their expected results. Empty: CLUSTER-verify-queries, if it exists.",
+    help="ConfigMap with your own queries and their expected results. If empty, CLUSTER-verify-queries is used if it "
+    "exists.",
 )
 @option("--query-seconds", type=click.IntRange(1, 3600), default=60, help="Timeout for each query, in seconds.")
 @option(
@@ -71,13 +75,14 @@ class VerifyPrepareOutputs:
     type=DURATION,
     default=None,
     help="Longest acceptable time until the data is usable in a new cluster, such as 15m. A longer time "
-    "gives the verdict FAIL. Empty: only measure it.",
+    "gives the verdict FAIL. If empty, the time is only measured.",
 )
 @option(
     "--max-age",
     type=DURATION,
     default=None,
-    help="FAIL if the data in the backup is older than this, such as 26h. Empty: only measure it.",
+    help="Maximum age of the data in the backup, such as 26h. Older data gives the verdict FAIL. If empty, the age is "
+    "only measured.",
 )
 @option(
     "--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that load the data and check it."
@@ -99,14 +104,14 @@ class VerifyPrepareOutputs:
     "--compare-server",
     type=OBJECT_NAME,
     default=None,
-    help="Server that compare=source reads: a pod's name, primary or secondary. Empty: the secondary with the least "
-    "lag, or the only server.",
+    help="Server that compare=source reads: a pod's name, primary or secondary. If empty, the secondary with the "
+    "least lag is read, or the only server.",
 )
 @option(
     "--rate-limit",
     type=click.FloatRange(min=0),
     default=0,
-    help="Read at most this many MB of rows per second on the live cluster, for compare=source. 0: no limit.",
+    help="Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.",
 )
 def verify_prepare(
     namespace: str,
@@ -186,10 +191,12 @@ def check_comparison(cluster: str, mode: str, compare: str, server: str | None, 
     if compare == "source" and mode != "full":
         raise BadParameters(f"compare=source needs a restore, and mode={mode} only reads the files. Set mode=full.")
     if compare != "source" and (server or rate_limit):
-        raise BadParameters("compare-server and rate-limit apply only to compare=source. Set that, or omit them.")
+        raise BadParameters(
+            "compare-server and rate-limit apply only to compare=source. Set compare=source, or omit them."
+        )
     if server and not re.fullmatch(rf"primary|secondary|{re.escape(cluster)}-\d+", server):
         raise BadParameters(
-            f"compare-server={server} is not a server of {cluster}. Give primary, secondary, or a pod such as "
+            f"compare-server={server} is not a server of {cluster}. Specify primary, secondary, or a pod such as "
             f"{cluster}-1."
         )
 

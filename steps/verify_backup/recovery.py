@@ -62,7 +62,7 @@ class ScratchRecovery:
         # `gtids` may not be a prefix of the archive, because members can commit independent transactions in any order.
         wanted = gtids - gtids_of(self._backup)
         if lacking := wanted - plan.gtids:
-            raise StepError(f"The binlog archive that continues {self._backup.name} does not contain {lacking}.")
+            raise StepError(f"The binlog archive for {self._backup.name} does not contain {lacking}.")
         return replace(plan, gtids=wanted, last=plan.last if plan.last and plan.last.gtid in wanted else None)
 
     def _reopen(self) -> None:

@@ -82,8 +82,8 @@ def check_archive(
     try:
         if (extent := _find_history(bucket, backup, wait=compare is not None)) is None:
             note = (
-                "No binlog archive continues this backup. That requires a backup without `include`, taken while "
-                "archiving is enabled."
+                "No binlog archive can be replayed on this backup. That requires a backup without `include`, taken "
+                "while archiving is enabled."
             )
             return ReplayResult(notes=(note,))
         if fork := extent.archive.history.ended_by:

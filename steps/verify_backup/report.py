@@ -44,7 +44,8 @@ T = TypeVar("T")
 class VerifyReportOutputs:
     verdict: str = parameter("PASS, FAIL, INVALID or ABORTED.", is_global=True)
     rto_seconds: float | None = parameter(
-        "Seconds from the request of a new cluster to usable data. Empty if that was not reached.", is_global=True
+        "Seconds from the request for a new cluster until the data was usable. Empty if it never became usable.",
+        is_global=True,
     )
     rpo_seconds: float | None = parameter(RPO_HELP, is_global=True)
     report: str = parameter("Path of the HTML report in the bucket.", is_global=True)

@@ -299,7 +299,7 @@ def _replay_notes(replay: ReplayResult | None) -> list[str]:
     if replay.transactions:
         end = f", up to {replay.last_gtid}, committed at {replay.last_committed}" if replay.last_gtid else ""
         found.append(
-            f"The binlog archive replays: {replay.transactions:,} transaction{'s' * (replay.transactions > 1)} in "
+            f"The binlog archive was replayed: {replay.transactions:,} transaction{'s' * (replay.transactions > 1)} in "
             f"{format_duration(replay.seconds)}{end}."
         )
     if replay.rpo_seconds:

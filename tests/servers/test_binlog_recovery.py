@@ -78,7 +78,7 @@ def test_conflict_found_during_replay_is_reported_and_retry_resumes(shop, copy):
     with pytest.raises(StepError, match=f"Duplicate entry.*add {duplicate} to skip-gtid, which loses"):
         recover_into(copy, shop, skip=mistake)
     assert not channels(copy)
-    with pytest.raises(Refused, match=f"has applied {applied} already"):
+    with pytest.raises(Refused, match=f"has already applied {applied}"):
         recover_into(copy, shop, skip=mistake | duplicate | applied)
     recover_into(copy, shop, skip=mistake | duplicate)
     assert orders(copy) == [1, 2, 3]

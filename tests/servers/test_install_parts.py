@@ -201,7 +201,7 @@ def test_bus_stays_while_another_sensor_uses_it(team):
     install("-n orders")
     team.create(named(ARGO, "Sensor", "mine", spec={"dependencies": [], "triggers": []}))
     assert "kept, because others use it: EventBus/default" in install("-n orders --no-events")
-    assert "EventBus/default stays, for Sensor/mine" in tiphys("uninstall -n orders --yes")
+    assert "EventBus/default is kept, because it is used by Sensor/mine" in tiphys("uninstall -n orders --yes")
     assert set(versions(team, ARGO, "EventBus", "Sensor")) == {"EventBus/default", "Sensor/mine"}
 
 

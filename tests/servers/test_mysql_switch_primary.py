@@ -162,7 +162,7 @@ def test_member_with_the_highest_weight_is_chosen(kube: Kube, servers: list[Serv
             f"dry run: nothing was changed. This would switch the primary of demo from {old}"
         )
         # Writes of the previous test may still be queued.
-        assert re.search(rf"{heavy}: weight 90, \d+ to apply, node node-{heavy[-1]}, chosen", outputs.summary)
+        assert re.search(rf"{heavy}: weight 90, applier queue \d+, node node-{heavy[-1]}, chosen", outputs.summary)
         assert (outputs.old_primary, outputs.new_primary) == (old, heavy), "a dry run names the planned primary"
         assert primary(kube) == old and outputs.write_downtime_seconds is None
         assert switch().new_primary == heavy == primary(kube)

@@ -140,7 +140,7 @@ def test_rows_written_during_load_stay_in_old_table_and_are_reported(source, db,
         done = restore(source, **scope)
     assert (ids(db), ids(db, f"{done.aside}.orders")) == ([1, 2, 3], [2, 4, 5])
     assert insert_order(db) == 7, "ID 6 was allocated too, although it was rolled back"
-    assert f"{done.aside}.orders: 2 rows only here (`id` 4 to 5), 1 row with other values" in done.old_rows
+    assert f"{done.aside}.orders: 2 rows only in this table (`id` 4 to 5), 1 row with different values" in done.old_rows
     (logged,) = [each for each in events(capsys, "rows-only-in-old-table") if each["table"].endswith(".orders")]
     assert sorted(row[0] for row in query(db, logged["query"])) == [2, 4, 5]
     assert definitions(db, "shop") == expected and not leftovers(db)

@@ -44,7 +44,7 @@ def test_a_converted_call_warns_and_a_current_call_does_not(recwarn):
     assert BackupOutputs("name", 1, 2, 3.0, "shop.broken").omitted == "shop.broken"
     assert not recwarn
     assert BackupOutputs("name", 1, 2, 3.0).omitted == ""
-    assert "BackupOutputs takes other parameters now" in str(recwarn.pop(DeprecationWarning).message)
+    assert "BackupOutputs has a new signature" in str(recwarn.pop(DeprecationWarning).message)
 
 
 def test_a_call_that_no_release_accepted_raises_the_current_error():

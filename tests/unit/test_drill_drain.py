@@ -95,7 +95,7 @@ def test_plan_names_pods_that_cannot_be_rescheduled() -> None:
         open_nodes=["node-2"], alternative_nodes={"uid-1": []}, unmovable_claims={"uid-1": ["datadir-demo-0"]}
     )
     assert "its volume (datadir-demo-0)" in " ".join(plan_text(drained(), bound).split())
-    assert "stays Pending until the uncordon" in " ".join(plan_text(drained(), bound).split())
+    assert "stays Pending until the node is uncordoned" in " ".join(plan_text(drained(), bound).split())
     nowhere = found(alternative_nodes={"uid-1": []})
     assert "no other node can run it" in " ".join(plan_text(drained(), nowhere).split())
     assert "no other node is schedulable, so evicted pods wait" in plan_text(drained(), nowhere)

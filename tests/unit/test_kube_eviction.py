@@ -79,7 +79,7 @@ def test_permissive_policy_still_skips_daemonset_pods() -> None:
     free = Policy("drill-1", "tiphys", "demo", empty_dir=True, unmanaged=True)
     found = decide([new_pod("a", ownerReferences=[], **SCRATCH), new_pod("b", ownerReferences=DAEMON, **SCRATCH)], free)
     assert [item.action for item in found] == [Action.EVICT, Action.SKIP]
-    assert "loses its emptyDir tmp" in found[0].why
+    assert "loses the data in its emptyDir tmp" in found[0].why
 
 
 def test_timeout_follows_the_longest_grace_period_of_evicted_pods() -> None:

@@ -34,7 +34,7 @@ def test_old_import_path_resolves_to_the_new_one(old, new):
     )
     for attribute in public:
         if attribute not in vars(module):  # The old path may now be a different module with its own names.
-            with pytest.warns(DeprecationWarning, match="is .* now"):
+            with pytest.warns(DeprecationWarning, match="has moved to"):
                 assert getattr(module, attribute) is getattr(target, new_name or attribute)
 
 

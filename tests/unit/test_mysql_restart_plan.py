@@ -121,7 +121,7 @@ def test_last_failure_gives_exit_code_and_restart_count() -> None:
     ("states", "message"),
     [
         (("ONLINE", "ONLINE", "RECOVERING"), "degraded (2/3 ONLINE, 1 RECOVERING"),
-        (("ONLINE", "ONLINE"), "without one of its 2 servers the group has no quorum (2 needed)"),
+        (("ONLINE", "ONLINE"), "the group loses quorum while one of its 2 servers is down (2 are required)"),
         (("ONLINE",), "only one server"),
     ],
 )

@@ -57,8 +57,8 @@ def test_choice_describes_each_candidate() -> None:
     choice = choose(group(), [member(1, weight=60), member(2, queue=3)], None)
     assert choice.why.startswith("highest weight")
     assert choice.comparison == (
-        "demo-1: weight 60, 0 to apply, node node-1, chosen",
-        "demo-2: weight 50, 3 to apply, node node-2",
+        "demo-1: weight 60, applier queue 0, node node-1, chosen",
+        "demo-2: weight 50, applier queue 3, node node-2",
     )
     assert choice.is_needed and choice.warnings == ()
 

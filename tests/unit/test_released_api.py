@@ -137,11 +137,11 @@ def test_every_old_member_leads_to_the_new_one():
         assert has_member(cls, new), (place, new)
         fields = inspect.signature(cls).parameters
         if new in fields:
-            with pytest.warns(DeprecationWarning, match=rf"\({old}=\) is .*\({new}=\) now"):
+            with pytest.warns(DeprecationWarning, match=rf"\({old}=\) was renamed to .*\({new}=\)"):
                 holder = cls(**{name: None for name in fields if name != new}, **{old: value})
         else:
             holder, value = cls, getattr(cls, new)
-        with pytest.warns(DeprecationWarning, match=rf"\.{old} is .*\.{new} now"):
+        with pytest.warns(DeprecationWarning, match=rf"\.{old} (was renamed|has moved) to .*\.{new}"):
             assert getattr(holder, old) == getattr(holder, new) == value
 
 
@@ -191,7 +191,7 @@ def test_overrides_under_old_and_new_names_call_each_other_through_super():
 
 @pytest.mark.parametrize("base", [Fault, DeletePod, QuorumLoss])
 def test_an_old_guard_is_called_and_reaches_that_of_its_base(base):
-    with pytest.warns(DeprecationWarning, match="overrides guard, which is group_preconditions now"):
+    with pytest.warns(DeprecationWarning, match="overrides guard, which was renamed to group_preconditions"):
 
         class Old(base):
             def guard(self, topology):

@@ -81,7 +81,8 @@ def uninstall(
     click.echo(f"Removed {summary}.")
     if removal.namespace is None:
         click.echo(
-            f"Namespace {kube.namespace} was kept, because it existed before the install\nor you may not delete it."
+            f"Namespace {kube.namespace} was kept, because it existed before the install\nor you lack permission to "
+            "delete it."
         )
     elif remaining:
         click.echo(f"Namespace {kube.namespace} was kept, because it contains {len(remaining)} other objects.")

@@ -103,7 +103,7 @@ def _no_controller(namespace: str, configs: list[ArgoConfig], instance_id: str, 
         yield Finding(INSTANCE, ERROR if seen_all else WARNING, text, fix, blocks=seen_all)
     elif limited := [config for config in configs if config.get("namespace") not in (None, "", namespace)]:
         text = f"Argo runs only Workflows of namespace {limited[0].get('namespace')}, not {namespace}"
-        yield Finding(CONFIG, ERROR, text, _fix(limited[0], "remove the setting namespace"))
+        yield Finding(CONFIG, ERROR, text, _fix(limited[0], "remove the `namespace` setting"))
 
 
 def _settings(config: ArgoConfig) -> Iterator[Finding]:

@@ -91,7 +91,10 @@ def plan_removal(kube: Kube, *, keep_secrets: bool) -> Removal:
         notes.append(f"If the namespace has node permissions, they stay. An administrator revokes them:\n  {revoke}")
     installed = members(kube, kinds, applyset.namespaces_of(parent))
     buses = [item for item in installed if ownership.is_shared_bus(kube, item)]
-    notes += [f"{display_name(bus)} stays, for {', '.join(ownership.other_users(kube, bus))}." for bus in buses]
+    notes += [
+        f"{display_name(bus)} is kept, because it is used by {', '.join(ownership.other_users(kube, bus))}."
+        for bus in buses
+    ]
     namespace = existing.find(kube, "v1", "Namespace", kube.namespace)
     if namespace is not None and not applyset.is_member(namespace, kube.namespace):
         namespace = None

@@ -131,7 +131,7 @@ PANELS = (
             (schedule_age(cluster_namespace=_SELECTED["cluster_namespace"]), "{{cluster_namespace}} since last check"),
         ],
         "s",
-        about="Covers all clusters in the namespace. Updated every minute, or every 30 if no cluster archives.",
+        about="Covers all clusters in the namespace. Updated every minute, or every 30 minutes if no cluster archives.",
     ),
     Panel(
         "Problems of binlog archives",

@@ -124,7 +124,7 @@ def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool
         problem = _NAME_IN_USE if new in catalog.copy else catalog.why_not_followed(new)
         table.conflict(step.gtid, f"renames {old} to {new}, but {problem}")
         if other := catalog.copy.get(new):
-            other.conflict(step.gtid, f"gives its name to {old}, which is not possible in the copy")
+            other.conflict(step.gtid, f"renames {old} to this table's name, which is not possible in the copy")
     return False
 
 

@@ -85,7 +85,7 @@ class Server:
         except ConnectionError:
             raise
         except StoreBroken:
-            log.critical("the store cannot be trusted any more: ending, the next start reads its file")
+            log.critical("exiting because the store is inconsistent; the next start reloads it from its file")
             self._broken.set()
             return web.json_response(status_of(_INTERNAL), status=500)
         except Exception:
