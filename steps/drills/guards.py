@@ -100,10 +100,12 @@ def refusals(facts: DrillFacts, fault: Fault) -> list[str]:
                 "allow-outage=true to accept the outage"
             )
     elif fault.removes_member and topology.expected - 1 < majority:
-        reasons.append(
-            f"the group would lose quorum without one of its {topology.expected} servers ({majority} are required): "
-            "scale the cluster to at least 3 servers"
+        problem = (
+            "the cluster has only one server, so the group would lose quorum"
+            if topology.expected == 1
+            else f"the group would lose quorum without one of its {topology.expected} servers ({majority} are required)"
         )
+        reasons.append(f"{problem}: scale the cluster to at least 3 servers")
     if facts.routers_wanted < 1:
         reasons.append("the cluster has no Router for the clients to connect through: scale it to at least 1 Router")
     elif facts.routers_ready < facts.routers_wanted:

@@ -45,6 +45,10 @@ def test_each_check_refuses_with_a_reason(changes: dict[str, object], message: s
         require_safe(facts(**changes), FAULTS["crash"])
 
 
+def test_refusal_for_a_single_server_says_that_it_is_the_only_one() -> None:
+    assert "has only one server" in refusals(facts(topology=topology(1)), FAULTS["crash"])[-1]
+
+
 def test_all_reasons_are_reported_together() -> None:
     found = refusals(facts(labels={}, drills="off", routers_ready=0), FAULTS["crash"])
     assert len(found) == 3
