@@ -334,15 +334,15 @@ class _RollingRestart:
                 if now() >= deadline:
                     raise Refused(
                         f"{server.pod} was not restarted, because a disruption budget blocked its eviction for "
-                        f"{EVICTION_SECONDS:.0f} s although all members are ONLINE. {error}. Change the budget to "
-                        f"allow one disruption, or {METHOD_SERVER_HINT}."
+                        f"{EVICTION_SECONDS:.0f} s although all members are ONLINE. {str(error).rstrip('.')}. "
+                        f"Change the budget to allow one disruption, or {METHOD_SERVER_HINT}."
                     ) from error
             except Unreachable as error:
                 if "PodDisruptionBudget" not in str(error):
                     raise
                 # Kubernetes responds with status 500 to the eviction of a pod that two budgets select.
                 raise Refused(
-                    f"{server.pod} was not restarted, because its pod cannot be evicted. {error}. "
+                    f"{server.pod} was not restarted, because its pod cannot be evicted. {str(error).rstrip('.')}. "
                     f"Delete all budgets but one, or {METHOD_SERVER_HINT}."
                 ) from error
             if reason := self._stop_reason():
