@@ -16,7 +16,7 @@ from rich.console import Console
 
 from steps.parameters import CLUSTER_NAME, Parameter
 from tiphys.runs.arguments import parameter_errors
-from tiphys.runs.following import tree
+from tiphys.runs.following import summary, tree
 from tiphys.runs.listing import ABOUT, in_width, purpose, run_rows, table, template_page
 from tiphys.runs.log_lines import error_in, readable
 from tiphys.runs.logs import steps_with_pods
@@ -279,3 +279,14 @@ def test_template_purpose_is_the_first_sentence_of_its_description() -> None:
     assert purpose(annotated(description="Does this.\nMore.", title="T")) == "Does this"
     assert purpose(annotated(title="T")) == "T"
     assert purpose({"metadata": {}}) == ""
+
+
+def test_one_line_plan_is_wrapped_and_a_formatted_plan_is_kept() -> None:
+    def shown(plan: str) -> list[str]:
+        run = {"status": {"outputs": {"parameters": [{"name": "plan", "value": plan}]}}}
+        return summary(run)[0].plain.splitlines()
+
+    plan = "Plan for cluster demo: " + "kill mysqld in orders-eu-0; " * 9 + "done."
+    name, *lines = shown(plan)
+    assert name == "plan" and max(map(len, lines)) <= 80 and " ".join(lines) == plan
+    assert shown("Plan:\n  1. cordon") == ["plan", "Plan:", "  1. cordon"]

@@ -256,6 +256,9 @@ def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
     if "report" in outputs:
         # Make clear that the value is not a local path.
         outputs["report (S3 key)"] = outputs.pop("report")
+    if "plan" in outputs and "\n" not in outputs["plan"]:
+        # A plan with line breaks has its own layout. Names such as demo-0 must stay in one piece.
+        outputs["plan"] = "\n".join(wrap(outputs["plan"], 80, break_long_words=False, break_on_hyphens=False))
     longest = max(map(len, outputs), default=0)
     ordered = sorted(outputs.items(), key=lambda item: ("\n" in item[1], item[0] != "verdict", item[0]))
     # Multi-line values, such as a plan, come last and are not indented, because they need the full width.
