@@ -29,37 +29,37 @@ spec:
         description: Number of MySQL Routers, which clients connect to.
         value: "2"
       - name: version
-        description: 'MySQL version. Empty: the operator''s default, which is the newest version that it supports.'
+        description: MySQL version. If empty, the operator uses the newest version that it supports.
         value: ''
       - name: mycnf
-        description: 'Server settings of a new cluster, as name=value pairs separated by semicolons. Empty: the defaults.'
+        description: Server settings of a new cluster, as name=value pairs separated by semicolons. If empty, the defaults apply.
         value: ''
       - name: storage
         description: Volume size of each server in a new cluster.
         value: "5Gi"
       - name: environment
-        description: 'Purpose of the cluster. In production, drills need an approval. keep: no change, or test for a new cluster.'
+        description: Purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not changed, and a new one is set to test.
         enum:
           - test
           - production
           - keep
         value: keep
       - name: drills
-        description: 'Whether drills may inject faults into this cluster. keep: no change, or allowed for a new cluster.'
+        description: Whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a new one allows drills.
         enum:
           - allowed
           - forbidden
           - keep
         value: keep
       - name: backups
-        description: 'Whether backups of this cluster are created, verified and pruned on schedule. keep: no change, or off for a new cluster.'
+        description: Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing cluster is not changed, and a new one is set to off.
         enum:
           - "on"
           - "off"
           - keep
         value: keep
       - name: binlogs
-        description: 'Whether every transaction is archived for point-in-time recovery. keep: no change, or off for a new cluster.'
+        description: Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster is not changed, and a new one is set to off.
         enum:
           - "on"
           - "off"

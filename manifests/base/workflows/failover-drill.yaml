@@ -24,7 +24,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: fault
-        description: 'Fault to inject into the primary. switchover: planned primary change. delete-pod, restart-container: clean shutdown of its pod or container. crash: kill mysqld. freeze, partition: suspend mysqld or block its network for hold-seconds. router-kill: kill a Router instead. quorum-loss, full-outage: kill a majority of the servers or all of them; both require allow-outage.'
+        description: Fault to inject into the primary. switchover is a planned primary change. delete-pod and restart-container shut down its pod or container cleanly. crash kills mysqld. freeze suspends mysqld and partition blocks its network, both for hold-seconds. router-kill kills a Router instead. quorum-loss kills a majority of the servers and full-outage kills all of them; both require allow-outage.
         enum:
           - switchover
           - delete-pod

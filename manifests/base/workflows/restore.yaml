@@ -31,7 +31,7 @@ spec:
       - name: backup
         description: Name of the backup, or latest for the cluster's newest backup. For a dump made by another tool, use mysqlbackup/NAME (a MySQLBackup of the operator) or s3://BUCKET/FOLDER/.
       - name: from-cluster
-        description: 'Cluster that backup=latest refers to. Empty: the cluster to restore into.'
+        description: Cluster that backup=latest refers to. If empty, it is the cluster that is being restored.
         value: ''
       - name: create
         description: Deploy the cluster first, with the parameters of deploy-cluster. It must contain no other data.
@@ -40,7 +40,7 @@ spec:
           - "false"
         value: "false"
       - name: schemas
-        description: 'Schemas to restore, separated by commas. If both schemas and tables are empty: everything, with accounts and grants.'
+        description: Schemas to restore, separated by commas. If both schemas and tables are empty, everything is restored, including accounts and grants.
         value: ''
       - name: tables
         description: Tables to restore (schema.table), separated by commas. Their triggers are restored, too.
@@ -58,7 +58,7 @@ spec:
           - "false"
         value: "false"
       - name: accept-missing
-        description: Succeed even if the server refuses some objects of the backup, or if they conflict with skipped transactions or excluded tables. They are listed in any case.
+        description: Succeed even if the server refuses some objects of the backup, or if they conflict with skipped transactions or excluded tables. These objects are always listed in the result.
         enum:
           - "true"
           - "false"
@@ -67,7 +67,7 @@ spec:
         description: Number of connections that load rows.
         value: "4"
       - name: keep-events-disabled
-        description: Restore scheduled events disabled, so that none of them deletes or changes the restored rows.
+        description: Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.
         enum:
           - "true"
           - "false"
@@ -85,46 +85,46 @@ spec:
         description: 'Point in time: replay the binlog archive without these transactions (a GTID set).'
         value: ''
       - name: like
-        description: 'New cluster: copy storage, resources, mycnf, TLS, placement, service account and size from the spec in the backup (backup) or from the cluster with this name. Parameters that differ from their defaults win. Empty: a plain cluster.'
+        description: 'New cluster: copy storage, resources, mycnf, TLS, placement, service account and size from the spec in the backup (backup) or from the cluster with this name. Parameters that differ from their defaults take precedence. If empty, no spec is copied.'
         value: ''
       - name: servers
-        description: 'New cluster: number of MySQL servers; odd numbers are best.'
+        description: 'New cluster: number of MySQL servers. An odd number is recommended.'
         value: "3"
       - name: routers
         description: 'New cluster: number of MySQL Routers, which clients connect to.'
         value: "2"
       - name: version
-        description: 'New cluster: MySQL version. Empty: the version of the server that was backed up.'
+        description: 'New cluster: MySQL version. If empty, the version of the server that was backed up is used.'
         value: ''
       - name: mycnf
-        description: 'New cluster: server settings of a new cluster: name=value, separated by semicolons. They are added to the backup''s.'
+        description: 'New cluster: server settings of a new cluster, as name=value pairs separated by semicolons. They are added to the backup''s settings.'
         value: ''
       - name: storage
         description: 'New cluster: volume size of each server in a new cluster.'
         value: "5Gi"
       - name: environment
-        description: 'New cluster: purpose of the cluster. In production, drills need an approval. keep: no change, or test for a new cluster.'
+        description: 'New cluster: purpose of the cluster. In production, drills need an approval. With keep, an existing cluster is not changed, and a new one is set to test.'
         enum:
           - test
           - production
           - keep
         value: keep
       - name: drills
-        description: 'New cluster: whether drills may inject faults into this cluster. keep: no change, or allowed for a new cluster.'
+        description: 'New cluster: whether drills may inject faults into this cluster. With keep, an existing cluster is not changed, and a new one allows drills.'
         enum:
           - allowed
           - forbidden
           - keep
         value: keep
       - name: backups
-        description: 'New cluster: whether backups of this cluster are created, verified and pruned on schedule. keep: no change, or off for a new cluster.'
+        description: 'New cluster: whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing cluster is not changed, and a new one is set to off.'
         enum:
           - "on"
           - "off"
           - keep
         value: keep
       - name: binlogs
-        description: 'New cluster: whether every transaction is archived for point-in-time recovery. keep: no change, or off for a new cluster.'
+        description: 'New cluster: whether every transaction is archived for point-in-time recovery. With keep, an existing cluster is not changed, and a new one is set to off.'
         enum:
           - "on"
           - "off"
@@ -134,7 +134,7 @@ spec:
         description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
         value: "600"
       - name: clone
-        description: 'New cluster: load one server and clone the others from it, which is faster for large backups. auto: clone if the backup has at least 1 GiB of rows.'
+        description: 'New cluster: load one server and clone the others from it, which is faster for large backups. With auto, servers are cloned if the backup has at least 1 GiB of rows.'
         enum:
           - auto
           - always
@@ -380,7 +380,7 @@ spec:
               default: ''
               path: /tmp/outputs/servers
           - name: mycnf
-            description: 'Settings for deploy-cluster: the requested ones plus the source server''s.'
+            description: 'Settings for deploy-cluster: the requested ones plus those of the source server.'
             valueFrom:
               default: ''
               path: /tmp/outputs/mycnf
@@ -960,7 +960,7 @@ spec:
               default: ''
               path: /tmp/outputs/checked
           - name: verdict
-            description: complete, or incomplete if the server refused some objects.
+            description: 'Result of the restore: complete, or incomplete if the server refused some objects.'
             globalName: verdict
             valueFrom:
               default: ''

@@ -21,10 +21,10 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: servers
-        description: 'New number of MySQL servers. Empty: no change.'
+        description: New number of MySQL servers. If empty, the number is not changed.
         value: ''
       - name: routers
-        description: 'New number of Routers. Empty: no change.'
+        description: New number of Routers. If empty, the number is not changed.
         value: ''
       - name: delete-claims
         description: Delete the volumes of the servers that are no longer needed, with their data. Otherwise they are kept.

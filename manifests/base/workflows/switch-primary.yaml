@@ -23,7 +23,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: to
-        description: 'Pod of the new primary. Empty: among the members that are ONLINE, caught up and on a healthy node, the one with the highest group_replication_member_weight, then the least lag.'
+        description: Pod of the new primary. If empty, it is chosen from the members that are ONLINE, caught up and on a healthy node, by highest group_replication_member_weight and then by least lag.
         value: ''
       - name: measure
         description: Run test clients that write through the Router during the switch, to measure write downtime and detect lost writes. Their rows in the table tiphys.ledger are deleted afterwards.
@@ -44,7 +44,7 @@ spec:
         description: Seconds to wait for open transactions on the old primary before their connections are closed.
         value: "20"
       - name: timeout-seconds
-        description: Timeout for the switch in seconds, in addition to transaction-seconds. The Routers then get the same time to follow.
+        description: Timeout for the switch in seconds, in addition to transaction-seconds. The same timeout then applies to the Routers.
         value: "60"
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.

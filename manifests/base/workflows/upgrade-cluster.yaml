@@ -28,10 +28,10 @@ spec:
       - name: version
         description: New MySQL version, such as 9.7.4. The series 9.7 means 9.7.4, unless a server runs a later 9.7 release.
       - name: backup-max-age
-        description: 'Maximum age of the newest good backup of the whole cluster, such as 24h. 0: no backup is needed.'
+        description: Maximum age of the newest good backup of the whole cluster, such as 24h. 0 means that no backup is required.
         value: "24h"
       - name: make-backup
-        description: Create a backup first if none is recent enough. Otherwise the upgrade is refused in that case.
+        description: Create a backup first if none is recent enough. Without this option, such an upgrade is refused.
         enum:
           - "true"
           - "false"
@@ -64,7 +64,7 @@ spec:
           - "false"
         value: "false"
       - name: member-timeout-seconds
-        description: 'Timeout in seconds for one member to shut down, start and catch up. 0: the pod''s grace period plus 600 s.'
+        description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.
         value: "0"
   artifactGC:
     strategy: Never

@@ -156,7 +156,7 @@ spec:
               default: ''
               path: /tmp/outputs/seconds-applied
           - name: change
-            description: 'The action taken: nothing, resumed or made.'
+            description: 'The action taken: made (the data was loaded), resumed (an interrupted load was completed) or nothing.'
             globalName: change
             valueFrom:
               default: ''

@@ -26,16 +26,16 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: method
-        description: 'Scope of each restart. pod: evict the pod, so that changes to a ConfigMap or the pod template take effect. server: restart only mysqld, which is enough for SET PERSIST_ONLY.'
+        description: Scope of each restart. With pod, the pod is evicted, so that changes to a ConfigMap or the pod template take effect. With server, only mysqld restarts, which is enough for SET PERSIST_ONLY.
         enum:
           - pod
           - server
         value: pod
       - name: since
-        description: 'Skip members that were restarted at or after this time. To resume a failed run, use its since output. Empty: restart all members.'
+        description: Skip members that were restarted at or after this time. To resume a failed run, use its since output. If empty, all members are restarted.
         value: ''
       - name: member-timeout-seconds
-        description: 'Timeout in seconds for one member to shut down, start and catch up. 0: the pod''s grace period plus 600 s.'
+        description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.
         value: "0"
       - name: measure
         description: Run test clients that write through the Router during the restart, to measure write downtime and detect lost writes.

@@ -26,21 +26,21 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: mode
-        description: 'New mode of the group. multi-primary: every member accepts writes. single-primary: only one does.'
+        description: New mode of the group. With multi-primary, every member accepts writes. With single-primary, only one does.
         enum:
           - multi-primary
           - single-primary
       - name: primary
-        description: 'Pod of the new primary, for mode=single-primary. Empty: the previous primary, or else the best member.'
+        description: Pod of the new primary, for mode=single-primary. If empty, the previous primary is chosen, or else the best candidate.
         value: ''
       - name: lifetime
-        description: 'Duration of multi-primary mode, such as 30m or 1h30m. The cluster then switches back, even if the run was stopped. Empty: until you run set-topology with single-primary. In multi-primary mode, Oracle''s operator cannot rejoin failed members.'
+        description: Duration of multi-primary mode, such as 30m or 1h30m. The cluster then switches back, even if the run was stopped. If empty, the mode lasts until you run set-topology with mode=single-primary. In multi-primary mode, Oracle's operator cannot rejoin failed members.
         value: ''
       - name: accept
         description: 'Findings to ignore, separated by commas: tables-without-key, cascading-foreign-keys, serializable-sessions, open-transactions. Each finding explains its consequence.'
         value: ''
       - name: timeout-seconds
-        description: Timeout for the switch in seconds. The Routers then get the same time to follow.
+        description: Timeout for the switch in seconds. The same timeout then applies to the Routers.
         value: "120"
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.
@@ -161,7 +161,7 @@ spec:
               default: ''
               path: /tmp/outputs/wait
           - name: expires
-            description: 'Time at which the cluster switches back. Empty: never.'
+            description: Time at which the cluster switches back. Empty if it does not switch back.
             globalName: expires
             valueFrom:
               default: ''

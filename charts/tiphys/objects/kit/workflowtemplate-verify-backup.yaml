@@ -29,7 +29,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: backup
-        description: 'Name of the backup, or latest: the newest one of the cluster.'
+        description: Name of the backup, or latest for the cluster's newest backup.
         value: latest
       - name: mode
         description: Restore the backup into a scratch cluster and check everything (full), or only check its files (objects).
@@ -41,16 +41,16 @@ spec:
         description: Number of servers in the scratch cluster.
         value: "1"
       - name: queries
-        description: 'ConfigMap with your own queries and their expected results. Empty: CLUSTER-verify-queries, if it exists.'
+        description: ConfigMap with your own queries and their expected results. If empty, CLUSTER-verify-queries is used if it exists.
         value: ''
       - name: query-seconds
         description: Timeout for each query, in seconds.
         value: "60"
       - name: max-rto
-        description: 'Longest acceptable time until the data is usable in a new cluster, such as 15m. A longer time gives the verdict FAIL. Empty: only measure it.'
+        description: Longest acceptable time until the data is usable in a new cluster, such as 15m. A longer time gives the verdict FAIL. If empty, the time is only measured.
         value: ''
       - name: max-age
-        description: 'FAIL if the data in the backup is older than this, such as 26h. Empty: only measure it.'
+        description: Maximum age of the data in the backup, such as 26h. Older data gives the verdict FAIL. If empty, the age is only measured.
         value: ''
       - name: parallel
         description: Number of connections that load the data and check it.
@@ -65,10 +65,10 @@ spec:
           - source
         value: backup
       - name: compare-server
-        description: 'Server that compare=source reads: a pod''s name, primary or secondary. Empty: the secondary with the least lag, or the only server.'
+        description: 'Server that compare=source reads: a pod''s name, primary or secondary. If empty, the secondary with the least lag is read, or the only server.'
         value: ''
       - name: rate-limit
-        description: 'Read at most this many MB of rows per second on the live cluster, for compare=source. 0: no limit.'
+        description: Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.
         value: "0"
   artifactGC:
     strategy: Never
@@ -372,7 +372,7 @@ spec:
               default: ''
               path: /tmp/outputs/backup
           - name: rpo-seconds
-            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, the age of the data in the backup.'
+            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, it is the age of the data in the backup.'
             globalName: rpo-seconds
             valueFrom:
               default: ''
@@ -1362,13 +1362,13 @@ spec:
               default: ''
               path: /tmp/outputs/verdict
           - name: rto-seconds
-            description: Seconds from the request of a new cluster to usable data. Empty if that was not reached.
+            description: Seconds from the request for a new cluster until the data was usable. Empty if it never became usable.
             globalName: rto-seconds
             valueFrom:
               default: ''
               path: /tmp/outputs/rto-seconds
           - name: rpo-seconds
-            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, the age of the data in the backup.'
+            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, it is the age of the data in the backup.'
             globalName: rpo-seconds
             valueFrom:
               default: ''
@@ -1580,13 +1580,13 @@ spec:
               default: ''
               path: /tmp/outputs/verdict
           - name: rto-seconds
-            description: Seconds from the request of a new cluster to usable data. Empty if that was not reached.
+            description: Seconds from the request for a new cluster until the data was usable. Empty if it never became usable.
             globalName: rto-seconds
             valueFrom:
               default: ''
               path: /tmp/outputs/rto-seconds
           - name: rpo-seconds
-            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, the age of the data in the backup.'
+            description: 'Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks (0 if none). Without a verified archive, it is the age of the data in the backup.'
             globalName: rpo-seconds
             valueFrom:
               default: ''
