@@ -1,0 +1,183 @@
+"""Deletes the backups and other objects that a prune plan lists.
+
+The order of deletion ensures that an interruption never leaves a partial backup visible. The step copies
+``tiphys.json`` to ``removing/NAME``, deletes ``tiphys.json``, checks again for readers, and then deletes the remaining
+objects. The next run finishes any interrupted deletion.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from steps.dumps.catalog import OPERATOR_REQUESTS, UnfinishedBackup
+from steps.dumps.json_head import head_of
+from steps.dumps.layout import DONE, INSTANCE, InvalidDump, backup_prefix
+from steps.dumps.leases import active_leases
+from steps.dumps.manifest import MANIFEST, Manifest
+from steps.log import log
+from steps.prune_backups.retention import Decision, RetentionRules
+from steps.s3.bucket import Bucket, ObjectNotFound
+from steps.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time
+from steps.s3.retry import ObjectUnreadable
+
+REMOVING = "removing"
+"""Bucket folder that has one marker object for each backup whose deletion has started."""
+
+
+@dataclass(frozen=True)
+class PrunePlan:
+    """The deletions that a prune run will perform.
+
+    Attributes:
+        decisions: The decision for each finished backup, newest first.
+        sizes: The size of each finished backup, in bytes.
+        leftovers: Unfinished backups that were abandoned.
+        uploads: Abandoned multipart uploads that do not belong to a leftover.
+        objects: Keys of obsolete objects, such as old verification records and expired leases.
+        notes: The items that are skipped, each with the reason.
+        unprefixed: Names of the finished backups that are stored outside the bucket's prefix.
+        unprefixed_objects: Keys of obsolete objects outside the bucket's prefix.
+    """
+
+    rules: RetentionRules
+    decisions: list[Decision]
+    sizes: dict[str, int]
+    leftovers: list[UnfinishedBackup] = field(default_factory=list)
+    uploads: list[OpenUpload] = field(default_factory=list)
+    objects: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    unprefixed: set[str] = field(default_factory=set)
+    unprefixed_objects: list[str] = field(default_factory=list)
+
+    @property
+    def removed(self) -> list[str]:
+        """Names of the backups to delete, oldest first, so that an interrupted run leaves the newer ones."""
+        return [decision.name for decision in reversed(self.decisions) if not decision.keep]
+
+
+def apply(bucket: Bucket, plan: PrunePlan) -> list[str]:
+    """Carry out a plan, and return the backups that it selected for deletion but that had to be kept.
+
+    A backup is kept if it is being read, or if it is outside the bucket's key prefix and S3 denies its deletion.
+
+    Raises:
+        Temporary: S3 is unavailable. Call this function again to resume.
+    """
+    kept = [name for name in plan.removed if not remove(bucket, name, unprefixed=name in plan.unprefixed)]
+    kept += [leftover.name for leftover in plan.leftovers if not _remove_leftover(bucket, leftover)]
+    for upload in plan.uploads:
+        abort_upload(bucket, upload)
+        log("upload-removed", key=upload.key, begun=upload.begun.isoformat())
+    delete_objects(bucket, plan.objects)
+    if older := bucket.unprefixed:
+        with bucket.tolerating_denial(older, "removed"):
+            delete_objects(older, plan.unprefixed_objects)
+    return kept
+
+
+def _layer(bucket: Bucket, unprefixed: bool) -> Bucket:
+    return bucket.unprefixed if unprefixed and bucket.unprefixed else bucket.own
+
+
+def _remove_leftover(bucket: Bucket, leftover: UnfinishedBackup) -> bool:
+    layer = _layer(bucket, leftover.unprefixed)
+    with bucket.tolerating_denial(layer, "removed"):
+        for upload in leftover.uploads:
+            abort_upload(layer, upload)
+        # Delete @.json last, because the next run needs the namespace in it to finish an interrupted deletion.
+        instance = backup_prefix(leftover.name) + INSTANCE
+        delete_objects(layer, (key for key in leftover.keys if key != instance))
+        layer.delete(instance)
+        layer.delete(f"{OPERATOR_REQUESTS}/{leftover.name}")
+        log("leftover-backup-removed", backup=leftover.name, objects=len(leftover.keys), uploads=len(leftover.uploads))
+        return True
+    return False
+
+
+def remove(bucket: Bucket, name: str, *, unprefixed: bool = False) -> bool:
+    """Delete one backup. Return False if it was kept because it is being read or cannot be accessed."""
+    layer = _layer(bucket, unprefixed)
+    with bucket.tolerating_denial(layer, "removed"):
+        return _remove(bucket, layer, name)
+    return False
+
+
+def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
+    """Delete a backup from `layer`. Its leases may be stored under the bucket's key prefix or outside it."""
+    manifest, marker = backup_prefix(name) + MANIFEST, f"{REMOVING}/{name}"
+    if _is_being_read(bucket, name):
+        return False
+    try:
+        content = layer.get(manifest)
+    except ObjectNotFound:
+        return True  # Another process deleted it.
+    except ObjectUnreadable as error:
+        log("removal-skipped", what=f"{name}: {error}")
+        return False
+    layer.put(marker, content)
+    layer.delete(manifest)
+    if _is_being_read(bucket, name):
+        layer.put(manifest, content)
+        layer.delete(marker)
+        return False
+    _remove_rest(layer, name)
+    return True
+
+
+def _remove_rest(bucket: Bucket, name: str) -> None:
+    # Delete these files first, so that other programs do not mistake the remains for a complete dump.
+    for file in (DONE, INSTANCE):
+        bucket.delete(backup_prefix(name) + file)
+    keys = list(bucket.keys(backup_prefix(name)))
+    delete_objects(bucket, keys)
+    bucket.delete(f"{REMOVING}/{name}")
+    log("backup-removed", backup=name, objects=len(keys) + 3)
+
+
+def _is_being_read(bucket: Bucket, name: str) -> bool:
+    alive, _ = active_leases(bucket, server_time(bucket), name)
+    if alive:
+        log("backup-kept", backup=name, because=[f"being read by {', '.join(alive[name])}"])
+    return bool(alive)
+
+
+def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
+    """Return whether all files of a backup except tiphys.json still exist.
+
+    A partly deleted backup must not be made visible again for a reader that started after the deletion began.
+    """
+    sizes = bucket.keys(backup_prefix(name))
+    try:
+        files = Manifest.parse(content).files
+    except InvalidDump:
+        return False
+    return all(sizes.get(backup_prefix(name) + file) == entry.size for file, entry in files.items())
+
+
+def finish_removals(bucket: Bucket, cluster: str, namespace: str, dry_run: bool) -> None:
+    """Finish the deletions that an earlier run started."""
+    bucket.each_layer(REMOVING, lambda layer: _finish_removals(bucket, layer, cluster, namespace, dry_run), "removed")
+
+
+def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str, dry_run: bool) -> None:
+    for marker in layer.keys(f"{REMOVING}/"):
+        name = marker.split("/")[1]
+        try:
+            content = layer.get(marker)
+        except ObjectNotFound:
+            continue  # Another cluster's prune run has finished this deletion.
+        except ObjectUnreadable as error:
+            log("removal-skipped", what=f"{name}: {error}")
+            continue
+        head = head_of(content)
+        if (head.get("cluster"), head.get("namespace")) != (cluster, namespace):
+            continue
+        if dry_run:
+            log("removal-unfinished", backup=name)
+        elif backup_prefix(name) + MANIFEST in layer.keys(backup_prefix(name) + MANIFEST):
+            layer.delete(marker)  # The run was interrupted before it deleted anything.
+        elif _is_whole(layer, name, content) and _is_being_read(bucket, name):
+            layer.put(backup_prefix(name) + MANIFEST, content)
+            layer.delete(marker)
+        else:
+            _remove_rest(layer, name)
