@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
+from steps.dumps.encryption import MAGIC
 from steps.dumps.json_head import head_of
 from steps.dumps.layout import DONE, FOLDER, INSTANCE, InvalidDump, backup_prefix, loads
 from steps.dumps.manifest import FORMAT, FORMATS, MANIFEST
@@ -45,7 +46,7 @@ __all__ = [
 ]
 
 OPERATOR_REQUESTS = "asked"
-"""Bucket folder with one marker object for each unfinished dump that Tiphys requested from the operator."""
+"""Bucket folder with one marker object for each unfinished backup that is encrypted or made by the operator."""
 
 NAMESPACE_FIELD = "tiphysNamespace"
 """The JSON field that holds an unfinished backup's namespace, in a request marker or in ``@.json``."""
@@ -334,7 +335,8 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
 def _origin(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str]:
     """Return whether Tiphys started a backup, either directly or through the operator, and its namespace if known.
 
-    Operator backups have a request marker. Others are identified by ``@.json``, or by name if that file is missing.
+    Operator backups and encrypted backups have a marker, except for encrypted backups of earlier versions. Others are
+    identified by ``@.json``, or by name if that file is missing.
     """
     marker = f"{OPERATOR_REQUESTS}/{name}"
     if marker in bucket.keys(marker):
@@ -343,7 +345,10 @@ def _origin(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str]:
         return True, ""
     try:
         if backup_prefix(name) + INSTANCE in keys:
-            instance = loads(INSTANCE, bucket.get(backup_prefix(name) + INSTANCE))
+            content = bucket.get(backup_prefix(name) + INSTANCE)
+            if content.startswith(MAGIC):  # Only Tiphys writes this header. The key would be in tiphys.json.
+                return True, ""
+            instance = loads(INSTANCE, content)
             return str(instance.get("dumper", "")).startswith("tiphys "), str(instance.get(NAMESPACE_FIELD) or "")
     except (ObjectNotFound, ObjectUnreadable, InvalidDump):
         return False, ""

@@ -14,13 +14,16 @@ from backup_server import clear_bucket
 from s3_faults import Proxy, Server, bucket_of
 from waiting import eventually
 
-from steps.dumps.catalog import read_catalog
+from steps.backup.writer import BackupWriter
+from steps.dumps.catalog import find_backup, read_catalog
+from steps.dumps.encryption import Cipher, Key, Keyring
 from steps.dumps.leases import active_leases, read_lease
 from steps.dumps.manifest import File, Manifest
-from steps.errors import BadParameters, Temporary
+from steps.errors import BadParameters, StepError, Temporary
 from steps.prune_backups import step as prune
+from steps.prune_backups.removal import PrunePlan, apply, finish_removals, remove
 from steps.prune_backups.retention import RetentionRules
-from steps.prune_backups.step import PrunePlan, apply, check_known, finish_removals, make_plan, read_rules, remove
+from steps.prune_backups.step import check_known, make_plan, read_rules
 from steps.s3.bucket import Bucket
 from steps.s3.inventory import list_uploads, server_time
 
@@ -134,6 +137,49 @@ def test_leftovers_of_killed_backups_are_removed_after_a_day(bucket: Bucket, age
     apply(bucket, plan)
     assert folders(bucket) == before - {old, requested} and good in before
     assert bucket.keys("asked/") == {}
+
+
+def put_encrypted_leftover(bucket: Bucket, days: float) -> str:
+    """Store the files of an encrypted backup that was killed and has no marker."""
+    name = name_of(days)
+    cipher = Cipher.new(Keyring(Key(os.urandom(32))), name)
+    writer = BackupWriter(bucket, f"backups/{name}/", lambda _: None, cipher)
+    writer.put("@.json", b'{"dumper": "tiphys 1", "tiphysNamespace": "tiphys"}')
+    writer.put("shop.sql", b"CREATE DATABASE shop")
+    return name
+
+
+def test_encrypted_leftover_is_removed_unless_it_may_be_running_or_is_being_read(
+    bucket: Bucket, age: Callable[..., None]
+) -> None:
+    abandoned, running, being_read = (put_encrypted_leftover(bucket, days) for days in (2, 3, 4))
+    foreign = name_of(5)
+    bucket.put(f"backups/{foreign}/@.json", os.urandom(64))
+    age("backups", hours=25)
+    age(f"backups/{running}/shop.sql", hours=23)
+    with read_lease(bucket, being_read):
+        plan = planned(bucket)
+        assert [leftover.name for leftover in plan.leftovers] == [abandoned]
+        apply(bucket, plan)
+    assert folders(bucket) == {running, being_read, foreign}
+
+
+def test_encrypted_leftover_in_a_shared_location_is_removed_only_with_a_marker_of_this_namespace(
+    bucket: Bucket, age: Callable[..., None]
+) -> None:
+    ours, theirs, unknown = (put_encrypted_leftover(bucket, days) for days in (2, 3, 4))
+    for name, namespace in ((ours, "tiphys"), (theirs, "elsewhere")):
+        bucket.put(f"asked/{name}", json.dumps({"tiphysNamespace": namespace}).encode())
+    age("backups", hours=25)
+    plan = planned(bucket)
+    apply(bucket, plan)
+    assert folders(bucket) == {theirs, unknown} and list(bucket.keys("asked/")) == [f"asked/{theirs}"]
+    assert plan.notes == [f"{unknown}: not finished, but it may belong to another namespace"]
+
+
+def test_unfinished_encrypted_backup_cannot_be_restored(bucket: Bucket) -> None:
+    with pytest.raises(StepError, match="never finished"):
+        find_backup(bucket, put_encrypted_leftover(bucket, 1), "demo", "tiphys")
 
 
 def test_abandoned_uploads_are_aborted_after_a_day(bucket: Bucket, age: Callable[..., None]) -> None:
