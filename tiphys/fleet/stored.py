@@ -11,12 +11,10 @@ import threading
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Executor, Future
-from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
 from steps.binlogs.archive import Extent, archives_of
-from steps.binlogs.documents import FOLDER as BINLOGS
 from steps.binlogs.spans import Span, recoverable_spans, span_of
 from steps.dumps.catalog import BACKUP_NAME, FAIL, PASS, VERIFICATIONS, Backup, parse_backup, parse_time, read_head
 from steps.dumps.layout import FOLDER, InvalidDump
@@ -27,24 +25,15 @@ from steps.s3.inventory import CONCURRENCY, list_objects
 from steps.s3.retry import ObjectUnreadable
 from tiphys.fleet.row import Result
 
-_HISTORY = "history"
+HISTORY = "history"
 """S3 folder of the drill history. The name is duplicated here because `steps.game_day.history` is slow to import."""
-
-
-def _without_empty_layer(bucket: Bucket) -> Bucket:
-    """Restrict the bucket to its key prefix if no data is stored outside it. This saves five requests per cluster."""
-    if bucket.unprefixed is not None:
-        with suppress(ObjectUnreadable):  # An S3 policy may allow listing the folders but not the bucket's root.
-            if not {FOLDER, VERIFICATIONS, BINLOGS, _HISTORY} & set(bucket.unprefixed.folders("")):
-                return bucket.own
-    return bucket
 
 
 class Manifests:
     """Reads each manifest of a bucket at most once, even if several namespaces need it."""
 
     def __init__(self, bucket: Bucket, pool: Executor) -> None:
-        self.bucket = _without_empty_layer(bucket)
+        self.bucket = bucket
         self._pool = pool
         self._lock = threading.Lock()
         self._reads: dict[str, Future[Backup]] = {}
@@ -107,7 +96,7 @@ class StoredCluster:
 
     def last_drill(self) -> Result | None:
         """Return the newest drill from the drill history, which game days write to the bucket."""
-        keys = self._bucket.keys(f"{_HISTORY}/{self._namespace}/{self._cluster}/")
+        keys = self._bucket.keys(f"{HISTORY}/{self._namespace}/{self._cluster}/")
         key = max((key for key in keys if key.endswith(".json")), key=lambda key: key.rpartition("/")[2], default="")
         if not key:
             return None

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterator
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -14,14 +13,13 @@ from steps.errors import StepError
 from steps.health.declared import judge_declaration
 from steps.health.finding import OK, UNKNOWN
 from steps.kube.declared import CONFIG_MAP
-from steps.s3.settings import Settings
+from tiphys.fleet.buckets import Buckets
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
 from tiphys.fleet.row import DETAILS, MISSING, Result, Row
 from tiphys.fleet.runs import health_of, last_drill
-from tiphys.fleet.stored import Manifests, StoredCluster
+from tiphys.fleet.stored import StoredCluster
 from tiphys.runs.api import Cluster, Object
 from tiphys.runs.errors import ToolError
-from tiphys.runs.s3 import open_bucket
 
 WORKERS = 32
 """Number of namespaces or clusters that are read concurrently. This is also the connection pool size."""
@@ -49,7 +47,7 @@ def survey(
     with ExitStack() as stack:
         opened = stack.enter_context(ExitStack())  # The buckets are closed after the threads have ended.
         manifests, clusters, namespaces = (stack.enter_context(ThreadPoolExecutor(workers)) for _ in range(3))
-        buckets = _Buckets(opened, manifests)
+        buckets = Buckets(opened, manifests)
 
         def start(name: str) -> list[Future[Row]]:
             namespace = read_namespace(cluster, name, names[name], endpoint)
@@ -67,31 +65,11 @@ def survey(
         return [row.result() for rows in started for row in rows], notes
 
 
-class _Buckets:
-    """Opens each bucket once for all namespaces that have the same settings."""
-
-    def __init__(self, opened: ExitStack, pool: Executor) -> None:
-        self._opened, self._pool = opened, pool
-        self._lock = threading.Lock()
-        self._known: list[tuple[Settings, Future[Manifests]]] = []
-
-    def manifests(self, settings: Settings) -> Manifests:
-        with self._lock:
-            future = next((future for known, future in self._known if known == settings), None)
-            if future is None:
-                future = self._pool.submit(self._open, settings)
-                self._known.append((settings, future))
-        return future.result()
-
-    def _open(self, settings: Settings) -> Manifests:
-        return Manifests(self._opened.enter_context(open_bucket(settings)), self._pool)
-
-
 def _unreadable(namespace: str, why: str) -> Row:
     return Row(namespace, "", unknown=set(DETAILS), notes=[why])
 
 
-def _row(namespace: Namespace, name: str, resource: Object | None, buckets: _Buckets, now: datetime) -> Row:
+def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buckets, now: datetime) -> Row:
     row = Row(namespace.name, name)
     runs = [] if isinstance(namespace.runs, str) else namespace.runs
     if resource is None:

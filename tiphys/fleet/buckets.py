@@ -1,0 +1,83 @@
+"""Opens the buckets of many namespaces with as few S3 clients and requests as possible."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from concurrent.futures import Executor, Future
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from typing import Generic, TypeVar
+
+from steps.binlogs.documents import FOLDER as BINLOGS
+from steps.dumps.catalog import VERIFICATIONS
+from steps.dumps.layout import FOLDER
+from steps.errors import StepError
+from steps.s3.bucket import Bucket
+from steps.s3.retry import ObjectUnreadable
+from steps.s3.settings import Settings
+from tiphys.fleet.reader import ReadingClient
+from tiphys.fleet.stored import HISTORY, Manifests
+from tiphys.runs.errors import ToolError
+from tiphys.runs.s3 import open_bucket
+
+_T = TypeVar("_T")
+
+
+class Buckets:
+    """Opens each bucket once. Namespaces whose settings differ only in the key prefix share a client."""
+
+    def __init__(self, opened: ExitStack, pool: Executor) -> None:
+        self._opened, self._pool = opened, pool
+        self._clients = _Once[ReadingClient]()
+        self._unprefixed = _Once[bool]()
+        self._manifests = _Once[Manifests]()
+
+    def manifests(self, settings: Settings) -> Manifests:
+        """Return the reader of a bucket. Raise ToolError or StepError if the bucket cannot be opened."""
+        return self._manifests.get(settings, lambda: Manifests(self._open(settings), self._pool))
+
+    def _open(self, settings: Settings) -> Bucket:
+        root = replace(settings, prefix="")
+        client = self._clients.get(root, lambda: self._opened.enter_context(closing(_reading_client(root))))
+        bucket = self._opened.enter_context(open_bucket(settings, client))
+        older = bucket.unprefixed
+        # Ignoring an empty unprefixed layer saves five requests per cluster.
+        if older is not None and not self._unprefixed.get(root, lambda: _may_have_data(older)):
+            return bucket.own
+        return bucket
+
+
+class _Once(Generic[_T]):
+    """Computes one value for each `Settings`. Other threads wait for it, and get the same value or error."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._known: list[tuple[Settings, Future[_T]]] = []  # Settings are not hashable.
+
+    def get(self, settings: Settings, compute: Callable[[], _T]) -> _T:
+        own: Future[_T] = Future()
+        with self._lock:
+            future = next((future for known, future in self._known if known == settings), own)
+            if future is own:
+                self._known.append((settings, own))
+        if future is own:
+            try:
+                own.set_result(compute())
+            except BaseException as error:
+                own.set_exception(error)
+        return future.result()
+
+
+def _may_have_data(root: Bucket) -> bool:
+    try:
+        return bool({FOLDER, VERIFICATIONS, BINLOGS, HISTORY} & set(root.folders("")))
+    except ObjectUnreadable:  # An S3 policy may allow listing the folders but not the bucket's root.
+        return True
+
+
+def _reading_client(settings: Settings) -> ReadingClient:
+    try:
+        return ReadingClient(settings)
+    except StepError as error:
+        raise ToolError(str(error)) from error
