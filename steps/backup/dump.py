@@ -15,7 +15,7 @@ from steps.backup.snapshot import Snapshot
 from steps.backup.workers import Reader, ReaderStopped, TableTask, TaskQueue
 from steps.backup.writer import BackupWriter
 from steps.dumps import ddl_writer, layout
-from steps.dumps.catalog import NAMESPACE_FIELD
+from steps.dumps.catalog import NAMESPACE_FIELD, OPERATOR_REQUESTS
 from steps.dumps.columns import decoders
 from steps.dumps.encryption import Cipher, Keyring
 from steps.dumps.histograms import read_histograms
@@ -116,6 +116,8 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             if sealed:
                 # A cluster with the same name in another namespace may start a backup in the same second.
                 writer.claim(layout.INSTANCE_SQL)
+            if cipher:  # Pruning cannot read the namespace in an encrypted @.json.
+                writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps({NAMESPACE_FIELD: order.namespace}))
             _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
             manifest = _manifest(writer, moment, order, catalog, names)
@@ -127,6 +129,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             if sealed:
                 writer.give_up()
             raise
+    writer.unmark()
     return manifest
 
 

@@ -6,6 +6,7 @@ import hashlib
 import secrets
 import threading
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import replace
 
 import zstandard
@@ -42,6 +43,7 @@ class BackupWriter:
         self.bucket, self.prefix, self.files = bucket, prefix, dict[str, File]()
         self.cipher = cipher
         self._advance, self._ending = advance, False
+        self._marker = ""
         self._lock = threading.Lock()
 
     def put(self, name: str, content: bytes) -> None:
@@ -59,6 +61,16 @@ class BackupWriter:
         content = f"-- {secrets.token_hex(16)}\n".encode()
         self.bucket.put_new(self.prefix + name, content)
         self._record(name, File(len(content), hashlib.sha256(content).hexdigest()))
+
+    def mark(self, key: str, content: bytes) -> None:
+        """Write an unencrypted object outside the backup's folder that exists only while the backup is unfinished."""
+        self._marker = key
+        self.bucket.put(key, content)
+
+    def unmark(self) -> None:
+        if self._marker:
+            with suppress(StepError):  # A marker without an unfinished backup has no effect.
+                self.bucket.delete(self._marker)
 
     def chunk(self, chunk: Chunk, blocks: Iterable[Block], keys: KeyRange | None = None) -> None:
         """Write one chunk with a known number. `keys` is its key range if the rows are in key order."""
@@ -136,6 +148,7 @@ class BackupWriter:
                 # Stop here, because each remaining file would probably fail just as slowly.
                 log("files-not-removed", prefix=self.prefix, files=len(names) - done, reason=str(error))
                 return
+        self.unmark()
         log("files-removed", prefix=self.prefix, files=len(names))
 
     def count(self, rows: int) -> None:

@@ -8,8 +8,9 @@ from botocore.exceptions import ClientError
 from steps.dumps.catalog import read_catalog
 from steps.dumps.manifest import File, Manifest
 from steps.prune_backups.binlogs import prune_binlogs
+from steps.prune_backups.removal import apply, finish_removals
 from steps.prune_backups.retention import RetentionRules
-from steps.prune_backups.step import apply, finish_removals, make_plan
+from steps.prune_backups.step import make_plan
 from steps.s3.bucket import Bucket
 
 NOW = datetime.now(UTC)

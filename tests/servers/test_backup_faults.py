@@ -6,7 +6,7 @@ import base64
 import json
 import os
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +21,8 @@ from soak import soak_but
 from steps.backup.decrypt import FolderTarget, PrefixTarget, decrypt_files
 from steps.backup.memory import plan_memory
 from steps.backup.step import back_up
-from steps.dumps.encryption import Keyring
+from steps.dumps.catalog import read_catalog
+from steps.dumps.encryption import Key, Keyring
 from steps.dumps.layout import backup_prefix
 from steps.dumps.manifest import MANIFEST, Manifest
 from steps.dumps.metadata import read_plan
@@ -430,3 +431,17 @@ def test_encrypted_backup_restores_only_with_its_key(
         drop(target)
         restore(target, plain, done.name)
         assert checksums(target) == sums
+
+
+@pytest.mark.usefixtures("no_backups", "populated")
+@pytest.mark.parametrize("failing", [(), ("PUT",), ("PUT", "DELETE")], ids=["finished", "cleaned up", "left over"])
+def test_encrypted_backup_has_a_namespace_marker_only_while_it_is_unfinished(
+    server: Server, proxied: Bucket, direct: Bucket, faulty: tuple[S3Server, Proxy], failing: tuple[str, ...]
+) -> None:
+    before = set(direct.keys("asked/"))
+    faulty[1].meet(*(Fault(method, END, times=ALWAYS, answer=(503, "SlowDown")) for method in failing))
+    with pytest.raises(Temporary) if failing else nullcontext():
+        backup(server, proxied, Keyring(Key(os.urandom(32))))
+    unfinished = read_catalog(direct).unfinished
+    assert [(item.ours, item.namespace) for item in unfinished] == [(True, "tiphys")] * ("DELETE" in failing)
+    assert set(direct.keys("asked/")) - before == {f"asked/{item.name}" for item in unfinished}

@@ -28,8 +28,9 @@ from steps.dumps.encryption import Key, Keyring
 from steps.errors import StepError
 from steps.mysql.gtid import GtidSet
 from steps.prune_backups.binlogs import prune_binlogs
+from steps.prune_backups.removal import apply
 from steps.prune_backups.retention import RetentionRules
-from steps.prune_backups.step import apply, make_plan
+from steps.prune_backups.step import make_plan
 from steps.s3 import inventory
 from steps.s3.inventory import delete_objects
 from steps.s3.parallel import WINDOW

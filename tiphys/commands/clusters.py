@@ -32,6 +32,7 @@ def clusters(cluster: Cluster, everywhere: bool, as_json: bool, endpoint: str | 
     try:
         rows, notes = survey(cluster, now, everywhere=everywhere, endpoint=endpoint)
     finally:
+        gc.freeze()  # Otherwise, the next collection and those at exit would visit all of these objects.
         gc.enable()
     if as_json:
         document = {"at": now.isoformat(timespec="seconds"), "clusters": [row.values() for row in rows], "notes": notes}

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import Any
 
 from steps.errors import BadParameters, StepError
 from steps.s3.bucket import Bucket
@@ -35,14 +36,17 @@ def bucket_of(cluster: Cluster, endpoint: str | None = None) -> Iterator[Bucket]
 
 
 @contextmanager
-def open_bucket(settings: Settings) -> Iterator[Bucket]:
+def open_bucket(settings: Settings, shared_client: Any = None) -> Iterator[Bucket]:
     """Check that a bucket is accessible, and yield it.
+
+    Args:
+        shared_client: Client to use instead of a new one. The caller closes it.
 
     Raises:
         ToolError: An S3 request fails. The original StepError is the cause.
     """
     try:
-        client = settings.client(32)
+        client = shared_client or settings.client(32)
         bucket = Bucket(
             client, settings.bucket, write=settings.write, checksum=settings.checksum, prefix=settings.prefix
         )
@@ -52,7 +56,8 @@ def open_bucket(settings: Settings) -> Iterator[Bucket]:
                 client.list_objects_v2(Bucket=settings.bucket, Prefix=settings.prefix, MaxKeys=1)
             yield bucket
         finally:
-            bucket.close()
+            if shared_client is None:
+                bucket.close()
     except StepError as error:
         raise ToolError(f"{error}{_hint(settings, error)}") from error
 
