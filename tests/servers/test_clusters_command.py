@@ -7,15 +7,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from click.testing import CliRunner
 from fleet_help import HOURLY, Stored, add_cluster, add_namespace, declare, finished_run
-from s3_faults import Fault, bucket_of
+from s3_faults import bucket_of
 
 from steps.binlogs.documents import Gap
 from steps.mysql.gtid import GtidSet
-from steps.s3.bucket import Bucket, ObjectNotFound
-from steps.s3.retry import ObjectUnreadable
-from steps.s3.settings import Settings
+from steps.s3.bucket import Bucket
 from tiphys.cli import cli
-from tiphys.fleet.reader import ReadingClient
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import Forbidden
 
@@ -108,24 +105,6 @@ def test_namespaces_share_a_client_only_if_their_settings_differ_only_in_the_pre
     assert {name: found[name, "db"]["backup"]["name"] for name in names} == names
     assert found["wrong-key", "db"]["backup"] == "unknown"
     assert sum(request.target.startswith("/prefixes?list-type=2&prefix=&") for request in faulty[1].requests) == 1
-
-
-def test_reading_client_needs_one_request_per_read_and_leaves_errors_to_boto3(store, faulty):
-    store.put(key := "odd/a b+ü%2F?.json", b"content")
-    with closing(ReadingClient(Settings.read(faulty[0].environment(S3_ENDPOINT=faulty[1].url)))) as client:
-        bucket = Bucket(client, store.name)
-        assert bucket.keys("odd/") == {key: 7}
-        faulty[1].meet()
-        assert (bucket.get(key), bucket.head(key, 3)) == (b"content", b"con")
-        with pytest.raises(ObjectNotFound):
-            bucket.get("odd/missing")
-        assert len(faulty[1].requests) == 3
-        assert list(client.get_object(Bucket=store.name, Key=key)) == ["Body"]
-        faulty[1].meet(Fault("GET", "odd", times=2, answer=(403, "AccessDenied")))
-        with pytest.raises(ObjectUnreadable, match="AccessDenied"):
-            bucket.get(key)
-    with closing(bucket_of(faulty[0].environment())) as other:
-        assert "ETag" in other.client.list_objects_v2(Bucket=store.name, Prefix="odd/")["Contents"][0]
 
 
 def test_backup_that_failed_verification_is_neither_last_nor_recoverable(team, store):

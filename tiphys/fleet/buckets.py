@@ -7,7 +7,7 @@ from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from contextlib import ExitStack, closing
 from dataclasses import replace
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from steps.binlogs.documents import FOLDER as BINLOGS
 from steps.dumps.catalog import VERIFICATIONS
@@ -16,10 +16,12 @@ from steps.errors import StepError
 from steps.s3.bucket import Bucket
 from steps.s3.retry import ObjectUnreadable
 from steps.s3.settings import Settings
-from tiphys.fleet.reader import ReadingClient
 from tiphys.fleet.stored import HISTORY, Manifests
 from tiphys.runs.errors import ToolError
 from tiphys.runs.s3 import open_bucket
+
+CONNECTIONS = 64
+"""Pool size of a client. It has room for the threads that read clusters and those that read manifests."""
 
 _T = TypeVar("_T")
 
@@ -29,7 +31,7 @@ class Buckets:
 
     def __init__(self, opened: ExitStack, pool: Executor) -> None:
         self._opened, self._pool = opened, pool
-        self._clients = _Once[ReadingClient]()
+        self._clients = _Once[Any]()
         self._unprefixed = _Once[bool]()
         self._manifests = _Once[Manifests]()
 
@@ -39,7 +41,7 @@ class Buckets:
 
     def _open(self, settings: Settings) -> Bucket:
         root = replace(settings, prefix="")
-        client = self._clients.get(root, lambda: self._opened.enter_context(closing(_reading_client(root))))
+        client = self._clients.get(root, lambda: self._opened.enter_context(closing(_new_client(root))))
         bucket = self._opened.enter_context(open_bucket(settings, client))
         older = bucket.unprefixed
         # Ignoring an empty unprefixed layer saves five requests per cluster.
@@ -76,8 +78,11 @@ def _may_have_data(root: Bucket) -> bool:
         return True
 
 
-def _reading_client(settings: Settings) -> ReadingClient:
+def _new_client(settings: Settings) -> Any:
     try:
-        return ReadingClient(settings)
+        client = settings.client(CONNECTIONS)
     except StepError as error:
         raise ToolError(str(error)) from error
+    # botocore loads the paginator's model on first use without a lock, so every thread would repeat the work.
+    client.get_paginator("list_objects_v2")
+    return client
