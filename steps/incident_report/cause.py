@@ -1,0 +1,198 @@
+"""Chooses the likely cause of an incident from the evidence. All functions are pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from steps.incident_report import error_log, log_signs, own_runs, pod_signs
+from steps.incident_report.error_log import Line
+from steps.incident_report.evidence import Evidence, dig, event_time, parse_time
+from steps.incident_report.signs import Kind, Sign, within
+from steps.kube.pods import is_terminating, name_of, why_not_ready
+
+EPISODE_SECONDS = 120
+"""Signs this close together belong to one incident, unless the first server had rejoined in between."""
+MOST_PROOF = 8
+
+_EFFECTS = (Kind.EXPELLED, Kind.QUORUM_LOST, Kind.UNKNOWN)
+"""What the group logs whenever it loses a member. These are causes only if nothing else explains the loss."""
+_BEFORE_START = (None, "PENDING", "INITIALIZING", "INVALID")
+
+
+@dataclass(frozen=True)
+class Cause:
+    """The likely cause.
+
+    Attributes:
+        at: When it happened, or None if there is no such time.
+        proof: The observations behind it. They quote logs and Events, so they must not reach a chat message.
+        detail: A few words that are safe for a chat message.
+        former_primary: The one of `pods` that was the primary, if that is known.
+        effect: For `own-run`, what the run did. `detail` is then the run's name.
+        is_over: Whether all members are ONLINE and the condition no longer holds.
+        earlier: Other incidents, the newest first. They may precede the period of the report.
+    """
+
+    kind: Kind
+    pods: tuple[str, ...] = ()
+    at: datetime | None = None
+    proof: tuple[str, ...] = ()
+    detail: str = ""
+    former_primary: str = ""
+    effect: Kind | None = None
+    is_over: bool = False
+    earlier: tuple[Cause, ...] = ()
+
+
+class _History:
+    """Answers when the servers came ONLINE and which was the primary."""
+
+    def __init__(self, evidence: Evidence, lines: Sequence[Line]) -> None:
+        self._lines = lines
+        self._online = [
+            (found[1] or line.pod, line.at) for line in lines if (found := log_signs.ONLINE.match(line.text))
+        ]
+        self._created = {name_of(pod): parse_time(pod["metadata"].get("creationTimestamp")) for pod in evidence.servers}
+        for pod in evidence.servers:
+            with suppress(TypeError, ValueError, KeyError):
+                info = json.loads(dig(pod, "metadata", "annotations", "mysql.oracle.com/membership-info"))
+                if info["status"] == "ONLINE" and (at := parse_time(info["lastTransitionTime"])):
+                    self._online.append((name_of(pod), at))
+
+    def has_ended(self, sign: Sign, by: datetime | None = None) -> bool:
+        """Return whether the server had rejoined by a certain time. For a sign of the group, any server counts."""
+        if sign.kind is Kind.PRIMARY_SWITCHED:
+            return by is None or not within(by, sign.at, 0, 1)
+        start = sign.at
+        if sign.kind in (Kind.POD_DELETED, Kind.EVICTED):  # A terminating pod stays ONLINE for a while.
+            start = max(start, self._created.get(sign.pod) or start)
+        rejoined = (at for pod, at in self._online if sign.pod in (pod, "") and (at - start).total_seconds() > 1)
+        return not sign.lasting and any(by is None or at <= by for at in rejoined)
+
+    def primary_at(self, at: datetime) -> str:
+        """Return the pod that was the primary just before a time, or an empty string if no log says so."""
+        primary = ""
+        for line in self._lines:
+            if line.at >= at:
+                left = log_signs.PRIMARY_LEFT.match(line.text)
+                if left and not primary and within(line.at, at, 0, EPISODE_SECONDS):
+                    return left[1]
+            elif found := log_signs.ELECTED.match(line.text):
+                primary = found[1]
+            elif line.text.startswith("This server is working as secondary member with primary member address "):
+                primary = line.text.rpartition(" ")[2].rstrip(".")
+        return primary
+
+
+def diagnose(evidence: Evidence) -> Cause:
+    """Return the likely cause of the present incident, or of the newest one in the period if the cluster is whole."""
+    if special := _lifecycle(evidence):
+        return special
+    lines = error_log.server_lines(evidence)
+    history = _History(evidence, lines)
+    created = parse_time(dig(evidence.resource, "metadata", "creationTimestamp"))
+    signs = [*pod_signs.find(evidence), *log_signs.find(lines, evidence.expected_pods)]
+    # Events outlive a deleted cluster of the same name.
+    episodes = _episodes([sign for sign in signs if not created or sign.at >= created], history)
+    down = sorted(set(evidence.expected_pods) - set(evidence.online))
+    is_known = bool(evidence.expected_pods)
+
+    def is_candidate(episode: list[Sign]) -> bool:
+        if down:  # An incident that the servers have recovered from does not explain why one is down now.
+            return any(sign.pod in (*down, "") and not history.has_ended(sign) for sign in episode)
+        return any(sign.lasting or sign.at >= evidence.since for sign in episode)
+
+    causes = [_cause(evidence, episode, history, is_whole=is_known and not down) for episode in episodes]
+    chosen = next((cause for cause, episode in zip(causes, episodes, strict=True) if is_candidate(episode)), None)
+    earlier = tuple(cause for cause in causes if cause is not chosen)[:10]
+    if chosen:
+        return replace(chosen, earlier=earlier)
+    if down or not is_known:
+        return Cause(Kind.UNKNOWN, tuple(down), proof=_states(evidence, down), earlier=earlier)
+    return Cause(Kind.NONE, is_over=True, earlier=earlier)
+
+
+def _episodes(signs: Sequence[Sign], history: _History) -> list[list[Sign]]:
+    """Group the signs into incidents, the newest first."""
+    episodes: list[list[Sign]] = []
+    for sign in sorted(signs, key=lambda sign: (sign.at, sign.kind.rank)):
+
+        def continues(other: Sign, sign: Sign = sign) -> bool:
+            if history.has_ended(other, sign.at):
+                return False
+            if sign.kind in _EFFECTS and sign.pod == other.pod:
+                return True
+            return sign.kind is not Kind.PRIMARY_SWITCHED and within(sign.at, other.at, 0, EPISODE_SECONDS)
+
+        if episodes and any(map(continues, reversed(episodes[-1]))):
+            episodes[-1].append(sign)
+        else:
+            episodes.append([sign])
+    return episodes[::-1]
+
+
+def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is_whole: bool) -> Cause:
+    origins = [sign for sign in episode if sign.kind not in _EFFECTS]
+    # A later sign is often a reaction, such as the deletion of a crashed pod. Kubernetes notices a lost node late.
+    early = [sign for sign in origins if within(sign.at, origins[0].at, 0, 10) or sign.kind is Kind.NODE_LOST]
+    # If a server exited for an unknown reason, its expulsion is not the cause.
+    exits = [sign for sign in episode if sign.kind is Kind.UNKNOWN and sign.detail != log_signs.LEFT]
+    kind = min((sign.kind for sign in early or exits or episode), key=lambda kind: kind.rank)
+    main = [sign for sign in episode if sign.kind is kind]
+    pods = tuple(sorted({sign.pod for sign in main} - {""}))
+    # Every member logs the same message about the group, so quote each message once.
+    quoted = [line for sign in (*main, *episode) for line in sign.proof]
+    proof: dict[str, str] = {}
+    for line in quoted:
+        proof.setdefault(line.partition(": ")[2] if " log of " in line[:16] else line, line)
+    primary = history.primary_at(episode[0].at)
+    cause = Cause(
+        kind=kind,
+        pods=pods,
+        at=main[0].at,
+        proof=tuple(proof.values())[:MOST_PROOF],
+        detail=next((sign.detail for sign in main if sign.detail), ""),
+        former_primary=primary if primary in pods else "",
+        is_over=is_whole and not any(sign.lasting for sign in episode) and kind is not Kind.DISK_FULL,
+    )
+    runs = [own_runs.responsible(evidence, sign) for sign in origins or main]
+    if all(runs) and (run := runs[0]):
+        return replace(cause, kind=Kind.OWN_RUN, effect=kind, detail=run[0], proof=(run[1], *cause.proof))
+    return cause
+
+
+def _lifecycle(evidence: Evidence) -> Cause | None:
+    """Return the cause if the cluster is being deleted or has never run."""
+    resource = evidence.resource
+    if resource is None:
+        return None
+    if is_terminating(resource):
+        at = parse_time(resource["metadata"]["deletionTimestamp"])
+        return Cause(Kind.CLUSTER_DELETED, at=at, proof=("The InnoDBCluster has a deletionTimestamp.",))
+    status = dig(resource, "status", "cluster", "status")
+    if dig(resource, "status", "createTime") or status not in _BEFORE_START or evidence.online:
+        return None
+    problems = [event for event in evidence.events if event.get("type") != "Normal"]
+    proof = [f"The operator has not created the group. The cluster's status is {status or 'not set'}."]
+    proof += [
+        f"Event of {dig(event, 'involvedObject', 'name')}: {event.get('reason')}: {event.get('message')}"
+        for event in sorted(problems, key=lambda event: str(event_time(event)))[-3:]
+    ]
+    return Cause(Kind.NEVER_STARTED, proof=(*proof, *_states(evidence, evidence.expected_pods))[:MOST_PROOF])
+
+
+def _states(evidence: Evidence, names: Sequence[str]) -> tuple[str, ...]:
+    pods = {name_of(pod): pod for pod in evidence.servers}
+
+    def state(name: str) -> str:
+        if name in evidence.members:
+            return f"{name} reports itself as {evidence.members[name].state}."
+        if name not in pods:
+            return f"Pod {name} was not found."
+        return f"{name} could not be queried. Its pod {why_not_ready(pods[name]) or 'is Ready'}."
+
+    return tuple(map(state, names))

@@ -1,0 +1,183 @@
+"""The evidence that incident-report collects, as plain data. It still contains secrets."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from typing import Any
+
+from steps.kube.client import Object
+from steps.kube.pods import name_of
+from steps.mysql.topology import Topology, View, locate_members, majority_topology, server_addresses
+
+SERVER = "mysql"
+"""Name of the container that runs mysqld."""
+
+
+@dataclass(frozen=True)
+class Gap:
+    """Evidence that could not be collected, or was collected only in part."""
+
+    source: str
+    reason: str
+    remedy: str = ""
+
+
+@dataclass(frozen=True, order=True)
+class ContainerRun:
+    """One run of a container. `number` is the container's restart count during that run."""
+
+    pod: str
+    uid: str
+    container: str
+    number: int
+
+
+@dataclass(frozen=True)
+class MemberState:
+    """What one server reports about itself.
+
+    Attributes:
+        received: GTID set that the server has received from the group. It may not have applied all of it.
+        errors: The last error of each replication worker and receiver. They can contain row values.
+    """
+
+    view: View
+    executed: str
+    received: str = ""
+    errors: Sequence[str] = ()
+
+    @property
+    def state(self) -> str:
+        """The server's state in its own view."""
+        return next((member.state for member in self.view.members if member.id == self.view.own_id), "OFFLINE")
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """Everything that was collected about one cluster.
+
+    Attributes:
+        since: Start of the period that the report covers.
+        resource: The InnoDBCluster, or None if it could not be read.
+        runs: The cluster's Workflows, or None if they could not be read.
+        members: The servers that responded, by pod name.
+        error_logs: Contents of ``performance_schema.error_log`` in the format of the log file, by pod name.
+        first: An earlier collection, if the step then waited for a primary and collected again.
+    """
+
+    cluster: str
+    namespace: str
+    at: datetime
+    since: datetime
+    resource: Object | None = None
+    servers: Sequence[Object] = ()
+    routers: Sequence[Object] = ()
+    claims: Sequence[Object] = ()
+    nodes: Sequence[Object] = ()
+    events: Sequence[Object] = ()
+    runs: Sequence[Object] | None = None
+    logs: Mapping[ContainerRun, str] = field(default_factory=dict)
+    members: Mapping[str, MemberState] = field(default_factory=dict)
+    error_logs: Mapping[str, str] = field(default_factory=dict)
+    operator_log: str = ""
+    gaps: Sequence[Gap] = ()
+    first: Evidence | None = None
+
+    @property
+    def expected_pods(self) -> list[str]:
+        """Names of the server pods that the spec asks for, or of those that exist if the spec is unknown."""
+        if self.resource is None:
+            return [name_of(pod) for pod in self.servers]
+        return [f"{self.cluster}-{ordinal}" for ordinal in range(int(dig(self.resource, "spec", "instances") or 1))]
+
+    @property
+    def seen_servers(self) -> list[Object]:
+        """The server pods of both collections, including those that have been replaced since the first."""
+        return [*(self.first.servers if self.first else ()), *self.servers]
+
+    @property
+    def topology(self) -> Topology:
+        views = {pod: member.view for pod, member in self.members.items()}
+        silent = {pod: "no response" for pod in self.expected_pods if pod not in views}
+        located = locate_members(views, server_addresses(list(self.servers)))
+        return majority_topology(self.cluster, len(self.expected_pods), located, silent)
+
+    @property
+    def online(self) -> list[str]:
+        """The pods that are ONLINE in the majority's view and in their own.
+
+        The majority alone is not enough, because it lists a crashed member as ONLINE for five more seconds.
+        """
+        agreed = {member.pod for member in self.topology.members if member.state == "ONLINE"}
+        return sorted(pod for pod, member in self.members.items() if pod in agreed and member.state == "ONLINE")
+
+    @property
+    def primaries(self) -> list[str]:
+        """The primaries that are ONLINE. There are several only in multi-primary mode."""
+        online = self.online
+        return [member.pod for member in self.topology.members if member.role == "PRIMARY" and member.pod in online]
+
+    def after(self, first: Evidence) -> Evidence:
+        """Return this collection together with the parts of an earlier one that have disappeared since."""
+        events = {name_of(event): event for event in (*first.events, *self.events)}
+        return replace(
+            self,
+            resource=self.resource or first.resource,
+            nodes=list({name_of(node): node for node in (*first.nodes, *self.nodes)}.values()),
+            events=list(events.values()),
+            runs=first.runs if self.runs is None else self.runs,
+            logs={**first.logs, **{run: text for run, text in self.logs.items() if text}},
+            operator_log=self.operator_log or first.operator_log,
+            first=first,
+        )
+
+
+def dig(value: Any, *keys: str) -> Any:
+    """Return a nested field, or None if any level is missing."""
+    for key in keys:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value
+
+
+def parse_time(text: object) -> datetime | None:
+    """Parse an ISO 8601 time and convert it to UTC. A time without a zone is in UTC. Return None for anything else."""
+    try:
+        parsed = datetime.fromisoformat(str(text))
+    except ValueError:
+        return None
+    return parsed.astimezone(UTC) if parsed.tzinfo else parsed.replace(tzinfo=UTC)
+
+
+def event_time(event: Object) -> datetime | None:
+    """Return when an Event last occurred. The field depends on the API through which it was recorded."""
+    return parse_time(
+        dig(event, "series", "lastObservedTime")
+        or event.get("lastTimestamp")
+        or event.get("eventTime")
+        or dig(event, "metadata", "creationTimestamp")
+    )
+
+
+def container_statuses(pod: Object) -> list[Object]:
+    return [*(dig(pod, "status", "initContainerStatuses") or []), *(dig(pod, "status", "containerStatuses") or [])]
+
+
+def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | None]]:
+    """Yield each run of a pod's containers that has a log, whether it is the previous run, and how it ended."""
+    for status in container_statuses(pod):
+        state, last = status.get("state") or {}, dig(status, "lastState", "terminated")
+        run = ContainerRun(name_of(pod), pod["metadata"].get("uid", ""), status["name"], status.get("restartCount", 0))
+        if "waiting" in state:
+            # The restart count grows only when the next run starts.
+            if last:
+                yield run, True, last
+            continue
+        yield run, False, state.get("terminated")
+        if last:
+            yield replace(run, number=run.number - 1), True, last
+
+
+def conditions(obj: Object) -> dict[str, Object]:
+    return {condition["type"]: condition for condition in dig(obj, "status", "conditions") or []}

@@ -1,0 +1,46 @@
+"""Selects one cluster's lines from the operator's log, which covers the clusters of all namespaces."""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime
+
+from steps.incident_report.evidence import parse_time
+
+_TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?:[.,]\d+)?")
+_NAME = r"[a-z0-9][a-z0-9-]*"
+_HOST = re.compile(rf"(?P<name>{_NAME})-instances\.(?P<namespace>{_NAME})\.svc")
+_PREFIX = re.compile(rf"\[(?P<namespace>{_NAME})/(?P<name>{_NAME})\]")
+
+
+def time_of(line: str) -> datetime | None:
+    found = _TIME.search(line[:60])
+    return parse_time(found[0].replace(",", ".")) if found else None
+
+
+def own_lines(log: str, namespace: str, cluster: str) -> str:
+    """Return the lines that name the cluster or one of its pods, and no other cluster.
+
+    Most lines name no namespace. If the log shows a cluster of the same name in another namespace, such lines are
+    ambiguous and are dropped.
+    """
+    name = re.escape(cluster)
+    own_object = re.compile(rf"{name}(-\d+|-router(-[a-z0-9]+){{0,2}})?")
+    slashed = re.compile(rf"(?<![\w/.-])(?P<namespace>{_NAME})/(?P<name>{name}(-\d+)?)(?![\w/-])")
+    # The bare name needs context, because a cluster can be called `mysql` or `cluster`.
+    mention = re.compile(
+        rf"(?<![\w./-])(?:{name}-\d+(?![\w-])|{name}: |(?:[Cc]luster[ =]|name=)'?{name}(?![\w-]))",
+    )
+
+    def references(line: str) -> set[tuple[bool, bool]]:
+        """Return, for each qualified name, whether its namespace and its name are those of the cluster."""
+        found = [match for pattern in (_HOST, _PREFIX, slashed) for match in pattern.finditer(line)]
+        return {(match["namespace"] == namespace, bool(own_object.fullmatch(match["name"]))) for match in found}
+
+    lines = [(line, references(line)) for line in log.splitlines()]
+    has_namesake = any((False, True) in found for _, found in lines)
+    return "".join(
+        f"{line}\n"
+        for line, found in lines
+        if found == {(True, True)} or (not found and not has_namesake and mention.search(line))
+    )

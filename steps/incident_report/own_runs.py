@@ -1,0 +1,76 @@
+"""Decides whether a run of Tiphys caused a disruption."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from steps.incident_report.evidence import Evidence, dig, parse_time
+from steps.incident_report.signs import Kind, Sign, within
+from steps.kube.client import Object
+from steps.kube.pods import name_of
+from steps.kube.workflows import OVER, nodes_of, phase_of
+from steps.locks.record import read_annotation
+
+_SWITCH = {Kind.PRIMARY_SWITCHED}
+_RESTART = _SWITCH | {Kind.SHUT_DOWN, Kind.POD_DELETED, Kind.EVICTED}
+_ISOLATION = {Kind.EXPELLED, Kind.QUORUM_LOST, Kind.PROBE_KILLED}
+_KILL = {Kind.CRASHED, Kind.KILLED, Kind.QUORUM_LOST}
+EFFECTS = {
+    **dict.fromkeys(("switchover", "switch-primary", "set-topology", "topology-undo"), _SWITCH),
+    **dict.fromkeys(("rolling-restart", "set-config", "upgrade-cluster", "scale-cluster", "rebuild-member"), _RESTART),
+    **dict.fromkeys(("delete-pod", "restart-container", "drain-node", "drain-measure"), _RESTART),
+    **dict.fromkeys(("crash", "quorum-loss", "full-outage"), _KILL),
+    **dict.fromkeys(("freeze", "partition"), _ISOLATION),
+}
+"""What each fault and each step can cause. An OOM kill during a rolling restart is still an incident."""
+
+
+def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
+    """Return a short record of each run on a cluster. Parameters are left out, because they can hold secrets."""
+    records = []
+    for workflow in workflows:
+        specs = (dig(workflow, "status", "storedWorkflowTemplateSpec"), workflow.get("spec"))
+        values = {p["name"]: p.get("value") for spec in specs for p in dig(spec, "arguments", "parameters") or []}
+        if values.get("cluster") != cluster or str(values.get("dry-run")).lower() == "true":
+            continue
+        steps = [
+            {"name": node.get("templateName"), "startedAt": node.get("startedAt"), "finishedAt": node.get("finishedAt")}
+            for node in nodes_of(workflow).values()
+            if node.get("type") == "Pod"
+        ]
+        records.append(
+            {
+                "metadata": {"name": name_of(workflow)},
+                "template": dig(workflow, "spec", "workflowTemplateRef", "name") or "",
+                "fault": values.get("fault"),
+                "phase": phase_of(workflow),
+                "startedAt": dig(workflow, "status", "startedAt"),
+                "finishedAt": dig(workflow, "status", "finishedAt"),
+                "steps": steps,
+            }
+        )
+    return sorted(records, key=lambda record: record["startedAt"] or "")[-200:]
+
+
+def responsible(evidence: Evidence, sign: Sign) -> tuple[str, str] | None:
+    """Return the name of the run that explains a sign, and the proof. A run that awaits approval explains nothing."""
+    for run in evidence.runs or ():
+        for step in run["steps"]:
+            action = run["fault"] if step["name"] == "drill-measure" else step["name"]
+            started, ended = parse_time(step["startedAt"]), parse_time(step["finishedAt"]) or evidence.at
+            is_during = started and within(sign.at, started, 0, (ended - started).total_seconds() + 1)
+            if is_during and sign.kind in EFFECTS.get(action, ()):
+                return name_of(run), f"Run {name_of(run)} ({action}) was in its step {step['name']} at that time."
+    lock = read_annotation(evidence.resource) if evidence.resource else None
+    if lock is None or sign.kind not in EFFECTS.get(lock.fault, ()):
+        return None
+    since, expires = parse_time(lock.since), parse_time(lock.expires)
+    if expires:
+        is_held = sign.at <= expires
+    else:
+        is_held = evidence.runs is None or any(
+            name_of(run) == lock.workflow and run["phase"] not in OVER for run in evidence.runs
+        )
+    if is_held and since and since <= sign.at:
+        return lock.workflow, f"Run {lock.workflow} ({lock.fault}) has held the cluster's lock since {since:%H:%M:%S}."
+    return None

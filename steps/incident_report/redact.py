@@ -1,0 +1,117 @@
+"""Removes secrets from text and from Kubernetes objects."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from collections.abc import Iterable
+from typing import Any
+from urllib.parse import quote
+
+from steps.kube.client import Object
+from steps.mysql.source_spec import walk
+from steps.mysql.spec_secrets import without_secrets
+
+REMOVED = "[removed]"
+SHORT = 8
+"""Secrets with fewer characters are removed only as whole words. They would otherwise match inside ordinary words."""
+
+_PUBLIC_KEY = re.compile(r"(?i).*(user(name)?|host|region|endpoint(_?url)?|\.crt)|(ca|crl)\.pem")
+_WORD = r"(?:pass(?:word|wd|phrase)\d?|pwd|secret|token|credentials?|(?:api|access|private|secret)[-_.]?key)"
+# A string may lack its closing quote, because the server truncates long statements.
+_QUOTED = r"""(?:'(?:[^'\\\n]|\\.|'')*'?|"(?:[^"\\\n]|\\.|"")*"?)"""
+_PATTERNS = [
+    re.compile(pattern, re.IGNORECASE | re.MULTILINE)
+    for pattern in (
+        r"(-----BEGIN [A-Z ]*PRIVATE KEY-----)[\s\S]*?(?=-----END|\Z)",
+        # The rest of the line goes too, because it can hold REPLACE 'old password' or further accounts.
+        r"(\bIDENTIFIED\s+(?:WITH\s+\S+\s+)?(?:BY|AS)\s+).*",
+        r"(\bSET\s+PASSWORD\b[^=\n]{0,200}=\s*).*",
+        r"(://[^\s/:@]*:)\S{1,500}(?=@)",
+        r"((?<![\w.:/-])[\w.-]{1,64}:)[^\s@]{1,500}(?=@(?:tcp|unix)?\()",
+        r"(\b(?:Bearer|Authorization\W{1,4}Basic)\s+)[\w.~+/=-]+",
+        r"([?&](?:X-Amz-(?:Signature|Credential|Security-Token)|sig|Signature)=)[^\s&\"']+",
+        r"(\bmysql(?:admin|dump|sh)?\s[^\n]{0,300}?\s-p)\S+",
+        rf"""({_WORD}\\["']\s*:\s*)\\"(?:[^\\\n]|\\[^"])*(?:\\")?""",
+        rf"""((?<!using ){_WORD}["']?[ \t]*[:=][ \t]*)(?!\[removed\]|\\")(?:{_QUOTED}|\S+)""",
+    )
+]
+_SECRET_NAME = re.compile(_WORD, re.IGNORECASE)
+_KEPT_ANNOTATIONS = re.compile(
+    r"mysql\.oracle\.com/(membership-info|cluster-info|mysql-operator-version)|kubectl\.kubernetes\.io/restartedAt"
+)
+"""All other annotations lose their values. Some hold a copy of the spec, as kubectl's, kopf's and our lock do."""
+
+
+class Redactor:
+    """Removes known secret values, also in their common encodings, and text that looks like a secret."""
+
+    def __init__(self, secrets: Iterable[str] = ()) -> None:
+        forms = {form for secret in secrets if secret.strip() for form in _forms(secret)}
+        alternatives = [
+            re.escape(form) if len(form) >= SHORT else rf"(?<![A-Za-z0-9]){re.escape(form)}(?![A-Za-z0-9])"
+            for form in sorted(forms, key=len, reverse=True)
+        ]
+        self._known = re.compile("|".join(alternatives)) if alternatives else None
+
+    def text(self, text: str) -> str:
+        if self._known:
+            text = self._known.sub(REMOVED, text)
+        for pattern in _PATTERNS:
+            text = pattern.sub(rf"\1{REMOVED}", text)
+        return text
+
+    def data(self, value: Any) -> Any:
+        """Return a copy of JSON-like data with every string redacted."""
+        if isinstance(value, dict):
+            return {key: self.data(item) for key, item in value.items()}
+        if isinstance(value, list | tuple):
+            return [self.data(item) for item in value]
+        return self.text(value) if isinstance(value, str) else value
+
+    def manifest(self, obj: Object) -> Object:
+        """Return a Kubernetes object without secrets. Its field `removed` lists what is missing from the spec."""
+        metadata = {key: value for key, value in obj["metadata"].items() if key != "managedFields"}
+        if annotations := metadata.get("annotations"):
+            metadata["annotations"] = {
+                key: value if _KEPT_ANNOTATIONS.fullmatch(key) else REMOVED for key, value in annotations.items()
+            }
+        cleaned = {**obj, "metadata": metadata}
+        if "spec" in obj:
+            cleaned["spec"], cleaned["removed"] = without_secrets(obj["spec"])
+        if "status" in obj:  # kopf can store its copy of the spec in the status.
+            cleaned["status"] = {key: value for key, value in (obj["status"] or {}).items() if key != "kopf"}
+        result: Object = self.data(cleaned)
+        return result
+
+
+def _forms(secret: str) -> set[str]:
+    encoded = base64.b64encode(secret.encode()).decode()
+    escaped = {secret.replace("'", "''"), secret.replace("\\", "\\\\").replace("'", "\\'"), json.dumps(secret)[1:-1]}
+    return {secret, secret.strip(), quote(secret, safe=""), encoded, *escaped}
+
+
+def secret_values(secret: Object) -> set[str]:
+    """Return a Secret's values, except for user names, hosts and certificates. Files yield each line's value too."""
+    values = set()
+    for key, encoded in (secret.get("data") or {}).items():
+        if _PUBLIC_KEY.fullmatch(key):
+            continue
+        text = base64.b64decode(encoded).decode(errors="replace")
+        values.add(text)
+        if "\n" in text.strip():
+            lines = (line.split("=", 1)[-1].strip() or line for line in text.splitlines() if "-----" not in line)
+            values |= {line for line in lines if len(line) >= 2 * SHORT}
+    return values
+
+
+def inline_secrets(objects: Iterable[Object]) -> set[str]:
+    """Return the values of environment variables that are named like secrets, since a log may repeat them."""
+    return {
+        str(variable["value"])
+        for obj in objects
+        for path, variable in walk(obj.get("spec") or {})
+        if path.endswith("env[]") and isinstance(variable, dict) and _SECRET_NAME.search(str(variable.get("name")))
+        if len(str(variable.get("value") or "")) >= SHORT
+    }

@@ -1,0 +1,38 @@
+"""Collects the evidence of a failure and reports its likely cause."""
+
+from __future__ import annotations
+
+from hera.workflows import WorkflowTemplate
+
+from steps.incident_report.step import incident_report
+from workflows.drills import told_folder
+from workflows.pack import container, runbook, workflow_parameters
+from workflows.sizes import READING
+
+DESCRIPTION = """\
+Collects the evidence of a failure before it disappears, without changing anything:
+
+- the logs of the servers and Routers, including those of previous containers, and the operator's log
+- exit codes, OOM kills, Events and node conditions
+- each member's view of the group and its GTID set
+
+The report shows the likely cause, a timeline, the current health and what could not be collected. `report.tar.gz`
+holds the files for a support case. Secrets are removed from both. The run does not wait for other runs, and it
+succeeds even if the cluster is down.
+"""
+
+
+def build() -> WorkflowTemplate:
+    with runbook(
+        "incident-report",
+        title="Incident report",
+        summary="Collects evidence of a failure and names its cause.",
+        description=DESCRIPTION,
+        parameters=workflow_parameters([incident_report]),
+        # Evidence disappears, so the run waits neither for the cluster's mutex nor for a free slot.
+        mutex=None,
+        limited=False,
+        service_account="tiphys-incidents",
+    ) as template:
+        told_folder(container(incident_report, timeout="10m", size=READING))
+    return template
