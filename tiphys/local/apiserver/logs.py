@@ -36,11 +36,14 @@ async def handle_log(request: web.Request, target: Target, store: Store, home: P
     previous = is_true(request, "previous")
     follow = is_true(request, "follow") and not previous
     tail, limit = whole_number(request, "tailLines"), whole_number(request, "limitBytes")
-    path = log_file(home, pod, container, previous)
+    status = status_of(pod, container)
+    # During a back-off, the previous container is the one that has just exited. Its file has not been renamed yet.
+    backing_off = "waiting" in (status.get("state") or {}) and bool(status.get("lastState"))
+    path = log_file(home, pod, container, previous and not backing_off)
     try:
         file = path.open("rb")
     except FileNotFoundError:
-        raise _missing_log_error(pod["metadata"]["name"], container, previous, status_of(pod, container)) from None
+        raise _missing_log_error(pod["metadata"]["name"], container, previous, status) from None
     with file:
         if tail is not None:
             file.seek(_start_of_tail(file, tail))

@@ -126,6 +126,8 @@ class Container:
 
     async def stop(self, deadline: Deadline) -> None:
         """Stop the container permanently. Run the preStop hook, send SIGTERM, and send SIGKILL at the deadline."""
+        if self._process and not self._stopping.is_set():
+            self._view.event("Killing", f"Stopping container {self.name}", "Normal")
         self._stopping.set()
         await self._stop_process(deadline)
 
