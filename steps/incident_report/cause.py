@@ -20,6 +20,8 @@ MOST_PROOF = 8
 
 _EFFECTS = (Kind.EXPELLED, Kind.QUORUM_LOST, Kind.UNKNOWN)
 """What the group logs whenever it loses a member. These are causes only if nothing else explains the loss."""
+_REACTIONS = (Kind.POD_DELETED, Kind.EVICTED, Kind.SHUT_DOWN, Kind.PRIMARY_SWITCHED)
+"""What people and the operator do after a member was lost."""
 _BEFORE_START = (None, "PENDING", "INITIALIZING", "INVALID")
 
 
@@ -35,6 +37,7 @@ class Cause:
         effect: For `own-run`, what the run did. `detail` is then the run's name.
         is_over: Whether all members are ONLINE and the condition no longer holds.
         earlier: Other incidents, the newest first. They may precede the period of the report.
+        also: What happened to other pods during the same incident.
     """
 
     kind: Kind
@@ -46,6 +49,7 @@ class Cause:
     effect: Kind | None = None
     is_over: bool = False
     earlier: tuple[Cause, ...] = ()
+    also: tuple[tuple[str, Kind], ...] = ()
 
 
 class _History:
@@ -71,7 +75,8 @@ class _History:
         if sign.kind in (Kind.POD_DELETED, Kind.EVICTED):  # A terminating pod stays ONLINE for a while.
             start = max(start, self._created.get(sign.pod) or start)
         rejoined = (at for pod, at in self._online if sign.pod in (pod, "") and (at - start).total_seconds() > 1)
-        return not sign.lasting and any(by is None or at <= by for at in rejoined)
+        # Kubernetes rounds its times down to the second.
+        return not sign.lasting and any(by is None or (at - by).total_seconds() < 1 for at in rejoined)
 
     def primary_at(self, at: datetime) -> str:
         """Return the pod that was the primary just before a time, or an empty string if no log says so."""
@@ -126,7 +131,7 @@ def _episodes(signs: Sequence[Sign], history: _History) -> list[list[Sign]]:
                 return False
             if sign.kind in _EFFECTS and sign.pod == other.pod:
                 return True
-            return sign.kind is not Kind.PRIMARY_SWITCHED and within(sign.at, other.at, 0, EPISODE_SECONDS)
+            return within(sign.at, other.at, 0, EPISODE_SECONDS)
 
         if episodes and any(map(continues, reversed(episodes[-1]))):
             episodes[-1].append(sign)
@@ -135,14 +140,27 @@ def _episodes(signs: Sequence[Sign], history: _History) -> list[list[Sign]]:
     return episodes[::-1]
 
 
-def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is_whole: bool) -> Cause:
+def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
+    """Return the signs of the kind that most likely started an incident."""
     origins = [sign for sign in episode if sign.kind not in _EFFECTS]
-    # A later sign is often a reaction, such as the deletion of a crashed pod. Kubernetes notices a lost node late.
+    if episode[0].kind in _EFFECTS:
+        origins = [sign for sign in origins if sign.kind not in _REACTIONS or within(sign.at, episode[0].at, 0, 10)]
+    # A failure during a planned change is the incident. A shutdown is how the kubelet stops a server.
+    unplanned = [sign for sign in origins if not own_runs.responsible(evidence, sign)]
+    if any(sign.kind is not Kind.SHUT_DOWN for sign in unplanned):
+        origins = unplanned
+    # Kubernetes notices a lost node late.
     early = [sign for sign in origins if within(sign.at, origins[0].at, 0, 10) or sign.kind is Kind.NODE_LOST]
     # If a server exited for an unknown reason, its expulsion is not the cause.
     exits = [sign for sign in episode if sign.kind is Kind.UNKNOWN and sign.detail != log_signs.LEFT]
-    kind = min((sign.kind for sign in early or exits or episode), key=lambda kind: kind.rank)
-    main = [sign for sign in episode if sign.kind is kind]
+    effects = [sign for sign in episode if sign.kind in _EFFECTS]
+    kind = min((sign.kind for sign in early or exits or effects), key=lambda kind: kind.rank)
+    return [sign for sign in origins or exits or effects if sign.kind is kind]
+
+
+def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is_whole: bool) -> Cause:
+    main = _main_signs(evidence, episode)
+    kind = main[0].kind
     pods = tuple(sorted({sign.pod for sign in main} - {""}))
     # Every member logs the same message about the group, so quote each message once.
     quoted = [line for sign in (*main, *episode) for line in sign.proof]
@@ -150,16 +168,20 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
     for line in quoted:
         proof.setdefault(line.partition(": ")[2] if " log of " in line[:16] else line, line)
     primary = history.primary_at(episode[0].at)
+    if primary.endswith(":3306") and kind in (Kind.POD_DELETED, Kind.EVICTED) and len(pods) == 1:
+        primary = pods[0]  # The logs name an IP address that no pod has any longer.
+    others = {s.pod: s.kind for s in reversed(episode) if s.kind not in _EFFECTS and s.pod not in (*pods, "")}
     cause = Cause(
         kind=kind,
         pods=pods,
         at=main[0].at,
         proof=tuple(proof.values())[:MOST_PROOF],
         detail=next((sign.detail for sign in main if sign.detail), ""),
+        also=tuple(sorted(others.items())),
         former_primary=primary if primary in pods else "",
         is_over=is_whole and not any(sign.lasting for sign in episode) and kind is not Kind.DISK_FULL,
     )
-    runs = [own_runs.responsible(evidence, sign) for sign in origins or main]
+    runs = [own_runs.responsible(evidence, sign) for sign in main]
     if all(runs) and (run := runs[0]):
         return replace(cause, kind=Kind.OWN_RUN, effect=kind, detail=run[0], proof=(run[1], *cause.proof))
     return cause
@@ -168,6 +190,8 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
 def _lifecycle(evidence: Evidence) -> Cause | None:
     """Return the cause if the cluster is being deleted or has never run."""
     resource = evidence.resource
+    if evidence.is_deleted:
+        return Cause(Kind.CLUSTER_DELETED, proof=("The InnoDBCluster no longer exists, but its pods or Events do.",))
     if resource is None:
         return None
     if is_terminating(resource):

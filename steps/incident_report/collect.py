@@ -12,6 +12,7 @@ from steps.incident_report.evidence import ContainerRun, Evidence, Gap, containe
 from steps.incident_report.gather import SOURCE_SECONDS, Gatherer, Reading
 from steps.incident_report.redact import secret_values
 from steps.kube.client import Kube, Object
+from steps.kube.errors import NotFound
 from steps.kube.pods import name_of
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.spec_references import references
@@ -117,6 +118,7 @@ class Collector:
             error_logs={pod: text for pod, each in reading_error_logs.items() if (text := each.result())},
             operator_log=reading_operator.result() or "",
             gaps=_distinct(gatherer.gaps),
+            is_deleted=reading_resource.future.done() and isinstance(reading_resource.future.exception(), NotFound),
         )
 
     def _start_logs(self, gatherer: Gatherer, pods: Sequence[Object]) -> dict[ContainerRun, Reading[str]]:
@@ -142,7 +144,10 @@ class Collector:
     def _secret_names(self, resource: Object | None) -> list[str]:
         spec = dig(resource, "spec") or {}
         named = {name for kind, name in references(spec, optional=True) if kind == "Secret"}
-        named |= {spec.get("secretName", ""), *(f"{self._cluster}-{end}" for end in ("privsecrets", "router", "backup"))}
+        named |= {
+            spec.get("secretName", ""),
+            *(f"{self._cluster}-{end}" for end in ("privsecrets", "router", "backup")),
+        }
         return sorted(filter(None, named))
 
     def _secret(self, name: str) -> set[str]:

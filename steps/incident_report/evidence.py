@@ -65,6 +65,7 @@ class Evidence:
         members: The servers that responded, by pod name.
         error_logs: Contents of ``performance_schema.error_log`` in the format of the log file, by pod name.
         first: An earlier collection, if the step then waited for a primary and collected again.
+        is_deleted: Whether the API server said that the InnoDBCluster does not exist.
     """
 
     cluster: str
@@ -84,6 +85,7 @@ class Evidence:
     operator_log: str = ""
     gaps: Sequence[Gap] = ()
     first: Evidence | None = None
+    is_deleted: bool = False
 
     @property
     def expected_pods(self) -> list[str]:

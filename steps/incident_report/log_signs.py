@@ -22,6 +22,8 @@ REMOVED = re.compile("Members removed from the group: (.*)")
 UNREACHABLE = re.compile(r"Member with address (\S+) has become unreachable")
 ELECTED = re.compile(r"A new primary with address (\S+) was elected")
 PRIMARY_LEFT = re.compile(r"Primary server with address (\S+) left the group")
+SHUTDOWN = re.compile("Received SHUTDOWN from user (?!<)")
+"""A shutdown that a client requested. It can take long, so the container may not have exited yet."""
 SWITCH = re.compile("Starting group operation local execution: Primary election change")
 ONLINE = re.compile(r"(?:This server|The member with address (\S+)) was declared online")
 
@@ -37,6 +39,8 @@ def find(lines: Sequence[Line], pods: Sequence[str]) -> Iterator[Sign]:
             yield Sign(Kind.DISK_FULL, line.pod, line.at, proof)
         elif APPLIER_ERROR.match(line.text):
             yield Sign(Kind.REPLICATION_ERROR, line.pod, line.at, proof)
+        elif SHUTDOWN.match(line.text):
+            yield Sign(Kind.SHUT_DOWN, line.pod, line.at, proof)
         elif SWITCH.match(line.text):
             yield Sign(Kind.PRIMARY_SWITCHED, "", line.at, proof)
         elif EXPELLED.match(line.text):

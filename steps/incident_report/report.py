@@ -24,7 +24,7 @@ from steps.report import page
 from steps.report.page import Tile
 
 MOST_ROWS, MOST_DUMP_LINES = 400, 80
-LEAD = timedelta(seconds=30)
+LEAD = timedelta(seconds=10)
 """How long before the incident the open part of the timeline starts."""
 MARKS = {OK: "✓", WARNING: "!", CRITICAL: "✕", "unknown": "?"}
 WRITES = (
@@ -149,7 +149,7 @@ def render(report: dict[str, Any]) -> str:
     when = f"{report['cause_at'][11:19]} UTC, {report['cause_age']} before this report" if report["cause_at"] else ""
     online = f"{report['online']} of {report['expected']} members ONLINE"
     tiles = [
-        Tile("Likely cause", report["cause"], when or "no time known" * (report["cause"] != Kind.NONE)),
+        Tile("Likely cause", report["cause"], when),
         Tile("Primary now", report["primary"] or "none", online, "" if report["primary"] else "bad"),
         Tile(
             "Health now",

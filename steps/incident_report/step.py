@@ -11,11 +11,10 @@ from pathlib import Path
 import click
 
 from steps.declare import artifact, option, outputs_folder, parameter, step, target_options
-from steps.errors import BadParameters
 from steps.incident_report import present, report
-from steps.incident_report.cause import diagnose
+from steps.incident_report.cause import Cause, diagnose
 from steps.incident_report.collect import OPERATOR, Collector
-from steps.incident_report.gather import Gatherer
+from steps.incident_report.evidence import Evidence, dig
 from steps.incident_report.redact import Redactor, inline_secrets
 from steps.incident_report.signs import Kind
 from steps.kube import client
@@ -75,11 +74,9 @@ def incident_report(
     kube = client.connect(namespace)
     collector = Collector(kube, cluster, operator_namespace)
     evidence = collector.collect(start)
-    if evidence.resource is None and not evidence.servers and not evidence.events:
-        # Tell a misspelled name from an API server that does not respond.
-        lookup = Gatherer().start("InnoDBCluster", lambda: kube.cluster(cluster))
-        if lookup.result() is None and lookup.future.done() and isinstance(lookup.future.exception(), BadParameters):
-            lookup.future.result()
+    has_events = any(dig(event, "involvedObject", "kind") == "InnoDBCluster" for event in evidence.events)
+    if evidence.is_deleted and not evidence.servers and not has_events:
+        kube.cluster(cluster)  # The name is probably misspelled. This raises an error that lists the clusters.
     log("evidence-collected", logs=len(evidence.logs), events=len(evidence.events), members=len(evidence.members))
     if wait_seconds and collector.credentials and present.needs_primary(evidence):
         present.wait_for_primary(kube, cluster, collector.credentials, wait_seconds)
@@ -90,7 +87,7 @@ def incident_report(
     redactor = Redactor(collector.secrets | inline_secrets(objects))
     run = os.environ.get("TIPHYS_WORKFLOW", "")
     reason = redactor.text(reason or "")[:REASON_LENGTH]
-    document = report.document(evidence, diagnose(evidence), findings, reason, run, redactor)
+    document = report.document(evidence, _diagnose(evidence), findings, reason, run, redactor)
     for gap in document["not_collected"]:
         log("evidence-missing", **gap)
     folder = outputs_folder()
@@ -108,3 +105,10 @@ def incident_report(
         json=folder / JSON,
         archive=folder / ARCHIVE,
     )
+
+
+def _diagnose(evidence: Evidence) -> Cause:
+    try:
+        return diagnose(evidence)
+    except Exception as error:  # The evidence may be gone by the next run, so it must be saved in any case.
+        return Cause(Kind.UNKNOWN, proof=(f"The analysis failed, which is a bug in Tiphys: {error!r}",))

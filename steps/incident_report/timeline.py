@@ -13,8 +13,8 @@ from steps.incident_report.pod_signs import describe_exit
 from steps.kube.pods import name_of
 
 BAD, NOTE, GOOD, ROUTINE = "bad", "note", "good", "routine"
-FOLD_SECONDS = 15
-"""A message is folded into an equal one that was last seen at most this long before."""
+FOLD_SECONDS = 2
+"""A message is folded into an equal one that any source reported at most this long before."""
 RETRY_SECONDS = 300
 """The same limit for errors that are not known to mark a change, since most of those are retries."""
 

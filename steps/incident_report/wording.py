@@ -110,9 +110,10 @@ def headline(cause: Cause, evidence: Evidence) -> str:
     text = _TEXTS[cause.effect or cause.kind][0].format(
         pods=pods or "a member", since=clock(evidence.since, evidence.at)
     )
+    also = "".join(f"; also {pod}: {kind}" for pod, kind in cause.also)
     if cause.kind is Kind.OWN_RUN:
-        return f"{text}{when}, as part of the Tiphys run {cause.detail}."
-    return f"{text}{f' ({cause.detail})' if cause.detail else ''}{when}."
+        return f"{text}{when}, as part of the Tiphys run {cause.detail}{also}."
+    return f"{text}{f' ({cause.detail})' if cause.detail else ''}{when}{also}."
 
 
 def state_now(cause: Cause, evidence: Evidence) -> str:
