@@ -19,9 +19,9 @@ EPISODE_SECONDS = 120
 MOST_PROOF = 8
 
 _EFFECTS = (Kind.EXPELLED, Kind.QUORUM_LOST, Kind.UNKNOWN)
-"""What the group logs whenever it loses a member. These are causes only if nothing else explains the loss."""
+"""Signs that appear whenever the group loses a member. They are causes only if nothing else explains the loss."""
 _REACTIONS = (Kind.POD_DELETED, Kind.EVICTED, Kind.SHUT_DOWN, Kind.PRIMARY_SWITCHED)
-"""What people and the operator do after a member was lost."""
+"""Actions that people and the operator take after a member was lost."""
 _BEFORE_START = (None, "PENDING", "INITIALIZING", "INVALID")
 
 
@@ -37,7 +37,7 @@ class Cause:
         effect: For `own-run`, what the run did. `detail` is then the run's name.
         is_over: Whether all members are ONLINE and the condition no longer holds.
         earlier: Other incidents, the newest first. They may precede the period of the report.
-        also: What happened to other pods during the same incident.
+        also: The failures of other pods during the same incident.
     """
 
     kind: Kind

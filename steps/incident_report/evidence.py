@@ -36,7 +36,7 @@ class ContainerRun:
 
 @dataclass(frozen=True)
 class MemberState:
-    """What one server reports about itself.
+    """The state that one server reports about itself.
 
     Attributes:
         received: GTID set that the server has received from the group. It may not have applied all of it.

@@ -22,7 +22,7 @@ EFFECTS = {
     **dict.fromkeys(("crash", "quorum-loss", "full-outage"), _KILL),
     **dict.fromkeys(("freeze", "partition"), _ISOLATION),
 }
-"""What each fault and each step can cause. An OOM kill during a rolling restart is still an incident."""
+"""The possible effects of each fault and step. An OOM kill during a rolling restart is still an incident."""
 
 
 def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:

@@ -84,7 +84,7 @@ _TEXTS = {
         "If the problem is older, run incident-report with a longer `since`. Otherwise run check-cluster.",
     ),
 }
-"""What happened and what to do next, for each cause."""
+"""The description and the advice for each cause."""
 
 
 def clock(at: datetime, now: datetime) -> str:
@@ -106,7 +106,7 @@ def headline(cause: Cause, evidence: Evidence) -> str:
     if cause.kind is Kind.UNKNOWN:
         if cause.at:
             return f"{pods} failed{when} for an unknown reason ({cause.detail})."
-        return f"The evidence does not show why {pods} cannot be seen ONLINE." if pods else "The cause is unknown."
+        return f"{pods} did not report ONLINE, for an unknown reason." if pods else "The cause is unknown."
     text = _TEXTS[cause.effect or cause.kind][0].format(
         pods=pods or "a member", since=clock(evidence.since, evidence.at)
     )
