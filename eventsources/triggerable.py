@@ -46,6 +46,8 @@ WITHHELD: dict[str, frozenset[str]] = {
     "failover-drill": BRAKES | APPLICATION | {"allow-outage"},
     # Game days have the same restriction as single drills. NARROWED restricts the entries of the drill list.
     "game-day": frozenset({"allow-outage"}),
+    # The operator's namespace is a property of the installation.
+    "incident-report": frozenset({"operator-namespace"}),
     # The `replace` parameter drops a schema regardless of its contents.
     "load-sample-data": frozenset({"replace"}),
     # Only a manual run may allow data loss or drain a node that does not host a member.

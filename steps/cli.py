@@ -49,6 +49,10 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "steps.upgrade_cluster.step:check_upgrade",
         "Check whether an upgrade is safe, and show the plan.",
     ),
+    "incident-report": (
+        "steps.incident_report.step:incident_report",
+        "Collect the evidence of a failure and report its cause.",
+    ),
     "load-sample-data": ("steps.load_sample_data.step:load_sample_data", "Fill a cluster with sample rows."),
     "prune-backups": ("steps.prune_backups.step:prune_backups", "Delete the backups that no retention rule keeps."),
     "reap": ("steps.reap.step:reap", "Clean up after interrupted runs."),

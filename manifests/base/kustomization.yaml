@@ -23,6 +23,7 @@ resources:
   - workflows/deploy-cluster.yaml
   - workflows/failover-drill.yaml
   - workflows/game-day.yaml
+  - workflows/incident-report.yaml
   - workflows/load-sample-data.yaml
   - workflows/nightly-backup.yaml
   - workflows/node-drain-drill.yaml

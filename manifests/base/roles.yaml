@@ -144,6 +144,33 @@ rules:
     resourceNames: ["tiphys-clusters"]
     verbs: ["get"]
 ---
+# incident-report only reads. For the operator's log, see manifests/examples/operator-log.yaml.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-incidents
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  - apiGroups: ["mysql.oracle.com"]
+    resources: ["innodbclusters"]
+    verbs: ["get", "list"]
+  # The root password for its queries, and the values that it removes from the report.
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["pods", "events", "persistentvolumeclaims"]
+    verbs: ["list"]
+  # The health checks connect through the Routers' Service.
+  - apiGroups: [""]
+    resources: ["pods/log", "services"]
+    verbs: ["get"]
+  # A run of Tiphys may have caused the disruption.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["list"]
+---
 # verify-backup creates a scratch cluster and its Secret, and deletes both along with the volumes. RBAC cannot restrict
 # this to the objects that it created, so the step checks the label and UID.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -418,6 +445,19 @@ rules:
     resourceNames: ["mysql-operator"]
     verbs: ["list"]
 ---
+# incident-report reads the conditions of the members' nodes. Without this role, it relies on the pods' Events.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: tiphys-incidents
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/part: nodes
+rules:
+  - apiGroups: [""]
+    resources: ["nodes"]
+    verbs: ["get"]
+---
 # reap uncordons the nodes of drills that no longer exist.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -474,6 +514,9 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: tiphys-binlogs
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-incidents
     namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-runbooks
@@ -750,4 +793,35 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: tiphys-binlogs
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-incidents
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-incidents
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-incidents
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: tiphys-incidents
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/part: nodes
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: tiphys-incidents
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-incidents
     namespace: tiphys

@@ -35,6 +35,15 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
+# For incident-report, which only reads.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-incidents
+  namespace: tiphys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+---
 # For verify-backup, which creates and deletes a scratch cluster.
 apiVersion: v1
 kind: ServiceAccount

@@ -267,9 +267,14 @@ class Kube:
             stream.close()
             stream.sock.shutdown()  # close() leaves the socket open if the peer closed it first.
 
-    def log(self, pod: str, container: str, *, lines: int, previous: bool = False) -> str:
-        """Return the last lines of a container's log, or of its previous instance's log if `previous` is true."""
+    def log(self, pod: str, container: str, *, lines: int, previous: bool = False, limit_bytes: int = 0) -> str:
+        """Return the last lines of a container's log, or of its previous instance's log if `previous` is true.
+
+        Args:
+            limit_bytes: If set, the result is cut off after this many bytes.
+        """
         query = {"container": container, "tailLines": str(lines), **({"previous": "true"} if previous else {})}
+        query |= {"limitBytes": str(limit_bytes)} if limit_bytes else {}
         action = f"read the log of container {container} in pod {pod}"
         return self._answer("GET", self.path("pods", pod, "log"), action, query=query).decode(errors="replace")
 

@@ -11,7 +11,7 @@ from install_help import ARGO, MERGE, RBAC, as_namespace_admin, connect, install
 from tiphys.install import apply, pack, plan
 
 S3 = "--s3-bucket reports --s3-endpoint http://127.0.0.1:9 --s3-keys none"
-PLAIN = ("tiphys-drains", "tiphys-nodes", "tiphys-reap", "tiphys-upgrades")
+PLAIN = ("tiphys-drains", "tiphys-incidents", "tiphys-nodes", "tiphys-reap", "tiphys-upgrades")
 HELM = {
     "labels": {"app.kubernetes.io/managed-by": "Helm", "app.kubernetes.io/part-of": "tiphys"},
     "annotations": {"meta.helm.sh/release-name": "dba"},

@@ -25,7 +25,11 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
         *("drains", "game-days", "config", "upgrades"),
     )
 )
+INCIDENTS = "tiphys-incidents"
 ACCOUNTS_BY_MODULE = {
+    "incident_report/collect.py": [INCIDENTS],
+    "incident_report/present.py": [INCIDENTS],
+    "incident_report/step.py": [INCIDENTS],
     "archive_binlogs/step.py": ["tiphys-binlogs"],
     "schedule_binlogs/step.py": [SCHEDULES],
     "schedule_binlogs/runs.py": [SCHEDULES],
@@ -90,7 +94,7 @@ ACCOUNTS_BY_MODULE = {
     "restore/certificates.py": [RUNBOOKS],
     "restore/create_copy.py": [RUNBOOKS],
     "restore/like.py": [RUNBOOKS],
-    "health/read_facts.py": [RUNBOOKS, GAME_DAYS, UPGRADES],
+    "health/read_facts.py": [RUNBOOKS, GAME_DAYS, UPGRADES, INCIDENTS],
     "load_sample_data/step.py": [RUNBOOKS],
     "mysql/restart.py": [RUNBOOKS, CONFIG, REAP, UPGRADES],
     "set_topology/router_check.py": [RUNBOOKS],
@@ -110,7 +114,7 @@ ACCOUNTS_BY_MODULE = {
     "upgrade_cluster/preflight.py": [UPGRADES],
     "upgrade_cluster/roll.py": [UPGRADES],
     "upgrade_cluster/survey.py": [UPGRADES],
-    "mysql/waiting.py": [RUNBOOKS, VERIFICATIONS, GAME_DAYS, CONFIG, REAP, UPGRADES],
+    "mysql/waiting.py": [RUNBOOKS, INCIDENTS, VERIFICATIONS, GAME_DAYS, CONFIG, REAP, UPGRADES],
 }
 """The ServiceAccounts under which each module's Kubernetes requests run."""
 

@@ -17,7 +17,7 @@ Object = dict[str, Any]
 
 RBAC = "rbac.authorization.k8s.io"
 KINDS = frozenset({(RBAC, "ClusterRole"), (RBAC, "ClusterRoleBinding")})
-_NAMES = ("tiphys-drains", "tiphys-nodes", "tiphys-reap", "tiphys-upgrades")
+_NAMES = ("tiphys-drains", "tiphys-incidents", "tiphys-nodes", "tiphys-reap", "tiphys-upgrades")
 
 
 @dataclass(frozen=True)

@@ -73,6 +73,14 @@ spec:
       maxPayloadSize: 65536
       method: POST
       port: "12000"
+    incident-report:
+      authSecret:
+        name: tiphys-webhook
+        key: token
+      endpoint: /incident-report
+      maxPayloadSize: 65536
+      method: POST
+      port: "12000"
     load-sample-data:
       authSecret:
         name: tiphys-webhook

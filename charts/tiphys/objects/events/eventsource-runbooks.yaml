@@ -74,6 +74,14 @@ spec:
       maxPayloadSize: 65536
       method: POST
       port: "12000"
+    incident-report:
+      authSecret:
+        name: '@WEBHOOK_SECRET@'
+        key: token
+      endpoint: /incident-report
+      maxPayloadSize: 65536
+      method: POST
+      port: "12000"
     load-sample-data:
       authSecret:
         name: '@WEBHOOK_SECRET@'

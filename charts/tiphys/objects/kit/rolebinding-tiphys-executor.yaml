@@ -15,6 +15,9 @@ subjects:
     name: tiphys-binlogs
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-incidents
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-runbooks
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

@@ -125,6 +125,25 @@ spec:
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "game-day-" .. tostring(keys[1]) or ""
           return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["drills"]="drills", ["dry-run"]="boolean", ["on-failure"]="choice", ["steady-limit-seconds"]="seconds", ["drill-limit-minutes"]="minutes", ["min-score"]="number", ["fail-on-regression"]="boolean", ["regression-percent"]="number", ["regression-floor-seconds"]="seconds"})
+    - name: incident-report
+      eventName: incident-report
+      eventSourceName: tiphys-@TEAM@-runbooks
+      filters:
+        script: |
+          local rules = {
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="at most 28 characters (lowercase letters, digits and '-'), for example orders-db"},
+            {name="reason", kind="text", may_be_empty=true},
+            {name="since", kind="text", alphabet="0-9smhd", first="1-9", last="smhd", form="duration", longest=12, pattern="at most 12 characters (digits and 's' 'm' 'h' 'd'), for example 1h30m"},
+            {name="wait-seconds", kind="integer", least=0, most=120},
+          }
+          local passed
+          passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
+          return passed
+      transform:
+        script: |
+          local keys = event.header["Idempotency-Key"]
+          event.run = keys and "incident-report-" .. tostring(keys[1]) or ""
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["reason"]="", ["since"]="duration", ["wait-seconds"]="seconds"})
     - name: load-sample-data
       eventName: load-sample-data
       eventSourceName: tiphys-@TEAM@-runbooks
@@ -1184,6 +1203,93 @@ spec:
                     - name: regression-floor-seconds
                 workflowTemplateRef:
                   name: game-day
+    - atLeastOnce: true
+      dlqTrigger:
+        atLeastOnce: true
+        retryStrategy:
+          duration: "1s"
+          factor: 2
+          steps: 10
+        template:
+          name: undelivered-incident-report
+          conditions: incident-report
+          k8s:
+            operation: create
+            parameters:
+              - dest: data.workflow
+                src:
+                  dataKey: run
+                  dependencyName: incident-report
+              - dest: data.parameters
+                src:
+                  dataKey: body
+                  dependencyName: incident-report
+            source:
+              resource:
+                apiVersion: v1
+                kind: ConfigMap
+                metadata:
+                  generateName: undelivered-
+                  labels:
+                    tiphys.dev/undelivered: webhook
+                  namespace: '@NAMESPACE@'
+                data:
+                  defaults: '{"reason": "", "since": "1h", "wait-seconds": "45"}'
+                  template: incident-report
+      rateLimit:
+        requestsPerUnit: 5
+        unit: Second
+      retryStrategy:
+        duration: "500ms"
+        factor: 2
+        steps: 3
+      template:
+        name: incident-report
+        conditions: incident-report
+        k8s:
+          operation: create
+          parameters:
+            - dest: spec.arguments.parameters.0.value
+              src:
+                dataKey: body.cluster
+                dependencyName: incident-report
+            - dest: spec.arguments.parameters.1.value
+              src:
+                dataKey: body.reason
+                dependencyName: incident-report
+                value: ''
+            - dest: spec.arguments.parameters.2.value
+              src:
+                dataKey: body.since
+                dependencyName: incident-report
+                value: "1h"
+            - dest: spec.arguments.parameters.3.value
+              src:
+                dataKey: body.wait-seconds
+                dependencyName: incident-report
+                value: "45"
+            - dest: metadata.name
+              src:
+                dataKey: run
+                dependencyName: incident-report
+          source:
+            resource:
+              apiVersion: argoproj.io/v1alpha1
+              kind: Workflow
+              metadata:
+                generateName: incident-report-
+                labels:
+                  tiphys.dev/trigger: webhook
+                namespace: '@NAMESPACE@'
+              spec:
+                arguments:
+                  parameters:
+                    - name: cluster
+                    - name: reason
+                    - name: since
+                    - name: wait-seconds
+                workflowTemplateRef:
+                  name: incident-report
     - atLeastOnce: true
       dlqTrigger:
         atLeastOnce: true

@@ -55,6 +55,16 @@ spec:
       serverKeySecret:
         name: tiphys-webhook-tls
         key: tls.key
+    incident-report:
+      endpoint: /incident-report
+      method: POST
+      port: "12000"
+      serverCertSecret:
+        name: tiphys-webhook-tls
+        key: tls.crt
+      serverKeySecret:
+        name: tiphys-webhook-tls
+        key: tls.key
     load-sample-data:
       endpoint: /load-sample-data
       method: POST

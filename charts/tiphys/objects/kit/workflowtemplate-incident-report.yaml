@@ -1,0 +1,205 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: incident-report
+  annotations:
+    tiphys.dev/about: |
+      Collects the evidence of a failure before it disappears, without changing anything:
+
+      - the logs of the servers and Routers, including those of previous containers, and the operator's log
+      - exit codes, OOM kills, Events and node conditions
+      - each member's view of the group and its GTID set
+
+      The report shows the likely cause, a timeline, the current health and what could not be collected. `report.tar.gz`
+      holds the files for a support case. Secrets are removed from both. The run does not wait for other runs, and it
+      succeeds even if the cluster is down.
+    workflows.argoproj.io/description: Collects evidence of a failure and names its cause.
+    workflows.argoproj.io/title: Incident report
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/artifacts: "true"
+  namespace: '@NAMESPACE@'
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+      - name: reason
+        description: Why the report was started. Shown in the report.
+        value: ''
+      - name: since
+        description: How far to look back, such as 30m or 12h.
+        value: "1h"
+      - name: wait-seconds
+        description: If the group has no primary, how long to wait for one after collecting the evidence.
+        value: "45"
+      - name: operator-namespace
+        description: Namespace of the MySQL operator, whose log is read if that is allowed. Cannot be set through a webhook.
+        value: mysql-operator
+  artifactGC:
+    strategy: Never
+  entrypoint: incident-report
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Number of completed runs.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: incident-report
+          - key: phase
+            value: '{{status}}'
+  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-incidents
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: incident-report
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--reason={{inputs.parameters.reason}}"
+          - "--since={{inputs.parameters.since}}"
+          - "--wait-seconds={{inputs.parameters.wait-seconds}}"
+          - "--operator-namespace={{inputs.parameters.operator-namespace}}"
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - incident-report
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_ARTIFACT_FOLDER
+            value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: reason
+          - name: since
+          - name: wait-seconds
+          - name: operator-namespace
+          - name: s3-prefix
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+              default: ''
+      outputs:
+        artifacts:
+          - name: report-html
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.html
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.html'
+          - name: report-json
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.json
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.json'
+          - name: report-tar-gz
+            archive:
+              none: {}
+            optional: true
+            path: /tmp/outputs/report.tar.gz
+            s3:
+              key: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}/report.tar.gz'
+        parameters:
+          - name: cause
+            description: 'Likely cause: cluster-deleted, never-started, node-lost, node-pressure, disk-full, oom-killed, evicted, pod-deleted, probe-killed, crashed, killed, replication-error, start-failed, shut-down, quorum-lost, expelled, primary-switched, own-run, unknown, none.'
+            globalName: cause
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/cause
+          - name: summary
+            description: What happened, and the state of the group now.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+          - name: advice
+            description: What to do next.
+            globalName: advice
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/advice
+          - name: health
+            description: 'Health of the cluster now: ok, warning or critical.'
+            globalName: health
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/health
+          - name: primary
+            description: Pod name of the primary now. Empty if there is none.
+            globalName: primary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/primary
+          - name: report
+            description: Path of the HTML report in the bucket.
+            globalName: report
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/report
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "10m"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Incident report: {{workflow.parameters.cluster}}'
