@@ -32,8 +32,8 @@ def judge_replication(facts: Facts) -> list[Finding]:
                 f"{pod} has {gtids[:200]}",
                 "this member has transactions that the primary does not have, so its data differs and it cannot "
                 "rejoin the group",
-                "save the data of these transactions if you need it, then rebuild the member by deleting its volume "
-                "claim and its pod",
+                f"save the data of these transactions if you need it, then run rebuild-member with member={pod} and "
+                "accept=errant-transactions",
             )
         )
     if facts.errant is None:

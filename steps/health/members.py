@@ -56,7 +56,8 @@ def judge_members(facts: Facts) -> list[Finding]:
                 CRITICAL if spare == 0 else WARNING,
                 topology.summary(),
                 f"{missing} of {topology.expected} members missing; the group can tolerate {spare} more failures",
-                "check the pods that are not ready and the operator's log",
+                "check the pods that are not ready and the operator's log; if a member cannot rejoin because its data "
+                "is damaged, run rebuild-member",
             )
         )
     if topology.expected % 2 == 0 or topology.expected < 3:

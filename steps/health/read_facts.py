@@ -122,7 +122,7 @@ def _read_from_members(
             rows = query(connection, QUEUES_SQL)
             queues = {pods.get(str(row[0]), str(row[0])): Queues(int(row[1] or 0), int(row[2] or 0)) for row in rows}
             keyless = [str(row[0]) for row in query(connection, KEYLESS_SQL)]
-            errant = {pod: _beyond_primary(connection, gtids) for pod, gtids in executed.items()}
+            errant = {pod: beyond_primary(connection, gtids) for pod, gtids in executed.items()}
     except StepError:
         return {}, None, None
     return queues, keyless, {pod: gtids for pod, gtids in errant.items() if gtids}
@@ -151,7 +151,7 @@ def open_restores(connection: Any) -> list[OpenRestore]:
     ]
 
 
-def _beyond_primary(connection: Any, gtids: str) -> str:
+def beyond_primary(connection: Any, gtids: str) -> str:
     """Return the subset of `gtids` that the connected server still lacks after ERRANT_SECONDS.
 
     A secondary may commit a transaction just before the primary does, and after a fault the GTID sets can differ for

@@ -12,7 +12,7 @@ from steps.health.servers import Server
 from steps.health.storage import Volume, parse_df, quantity
 from steps.kube import cordon
 from steps.kube.client import Kube, Object
-from steps.kube.pods import name_of
+from steps.kube.pods import is_terminating, name_of
 from steps.kube.workflows import phase_of
 from steps.locks import cluster_lock, journal
 from steps.mysql import cluster_config
@@ -55,6 +55,7 @@ def read_volumes(kube: Kube, pods: Sequence[Object], servers: Sequence[Server]) 
             disk_bytes=total,
             used_bytes=used,
             error=error,
+            claim_deleted=bool(resource) and is_terminating(resource) and not is_terminating(pod),
         )
 
     if not pods:

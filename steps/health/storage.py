@@ -27,6 +27,7 @@ class Volume:
         disk_bytes: Size of the file system, or None if it is unknown.
         used_bytes: Used space on the file system.
         error: Reason why the file system could not be read.
+        claim_deleted: Whether the claim is marked for deletion although the pod is not.
     """
 
     pod: str
@@ -36,6 +37,7 @@ class Volume:
     disk_bytes: int | None = None
     used_bytes: int = 0
     error: str = ""
+    claim_deleted: bool = False
 
     @property
     def disk_used(self) -> float | None:
@@ -67,9 +69,20 @@ def parse_df(text: str) -> tuple[int, int] | None:
 
 
 def judge_storage(volumes: Sequence[Volume]) -> list[Finding]:
-    """Report disks and claims that are nearly full or could not be read."""
+    """Report disks and claims that are nearly full or could not be read, and claims that are marked for deletion."""
     findings, usages = [], []
     for volume in volumes:
+        if volume.claim_deleted:
+            findings.append(
+                Finding(
+                    "deleted claim",
+                    CRITICAL,
+                    f"{volume.pod}: claim {volume.claim} is marked for deletion",
+                    "the member loses its data as soon as its pod is deleted or evicted",
+                    f"run rebuild-member with member={volume.pod}; if it is the primary, run switch-primary first, "
+                    "and if it is the only server, scale-cluster",
+                )
+            )
         if volume.disk_used is None:
             reason = volume.error or "disk usage is unavailable"
             findings.append(unknown("disk", f"{volume.pod}: {reason}", "run df in the pod's mysql container"))

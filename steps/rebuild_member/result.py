@@ -1,0 +1,119 @@
+"""Waits for a rebuilt member and verifies it by SQL, because its pod is ready before the operator has finished."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+from steps.binlogs.divergence import ADVICE, MemberComparison, compare_members
+from steps.errors import StepError, Temporary, TimedOut, VerdictFail
+from steps.kube.client import Kube
+from steps.mysql import partial_revokes
+from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.old_volumes import claim_of
+from steps.mysql.rejoin import why_not_rejoined
+from steps.mysql.restart_plan import Method, ServerInstance
+from steps.mysql.topology import Member, Topology
+from steps.mysql.waiting import ClusterSnapshot, wait_until
+from steps.polling import now, poll
+from steps.rebuild_member import volume
+from steps.rebuild_member.plan import NAME, describe_gtids
+from steps.rebuild_member.survey import held_gtids, missing_on
+
+LOOK_SECONDS = 1.0
+COMPARE_SECONDS = 60.0
+"""Time to wait for a transaction that the member and another one have both logged. A clone has no binary log."""
+
+_INSTANCES_SQL = "SELECT mysql_server_uuid, instance_name, address FROM mysql_innodb_cluster_metadata.instances"
+
+
+def stale_rows(rows: Iterable[Sequence[str]], member: Member, old_uuid: str) -> list[str]:
+    """Return the UUIDs of the metadata rows (UUID, name, address) that describe an earlier server in a member's pod."""
+    return sorted(
+        uuid
+        for uuid, name, address in rows
+        if uuid != member.id
+        and (uuid == old_uuid or member.pod in (re.split("[.:]", name)[0], re.split("[.:]", address)[0]))
+    )
+
+
+def wait_for_member(
+    kube: Kube, cluster: str, pod: str, credentials: Credentials, *, claim_uid: str, old_uuid: str, seconds: float
+) -> Topology:
+    """Wait until a server on a new volume is ONLINE, has caught up and has replaced the old one in the metadata.
+
+    Raises:
+        TimedOut: That did not happen within `seconds`.
+    """
+    replaced = False
+
+    def unmet(snapshot: ClusterSnapshot) -> str:
+        nonlocal replaced
+        if not replaced:
+            # This snapshot may still show the old server, so only the next one counts.
+            replaced = volume.old_claim(kube, pod, claim_uid) is None
+            return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
+        if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
+            return missing
+        primary, member = _primary_and_member(snapshot.topology, pod)
+        if member.id == old_uuid:
+            raise StepError(
+                f"{pod} has a new claim but still the server UUID {old_uuid}, so its old data was not erased. Check "
+                "how the storage class provisions volumes, and whether the claim template names a volume or a source."
+            )
+        with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+            stale = stale_rows(query(connection, _INSTANCES_SQL), member, old_uuid)
+        return f"the cluster metadata still lists the old server of {pod} ({', '.join(stale)})" if stale else ""
+
+    goal = f"{cluster}: {pod} is ONLINE on a new volume and in the metadata"
+    try:
+        deadline = now() + seconds
+        return wait_until(
+            kube, cluster, credentials, unmet, what=goal, deadline=deadline, interval=LOOK_SECONDS
+        ).topology
+    except TimedOut as error:
+        state = str(error).partition("Check the pod events")[0]
+        raise TimedOut(
+            f"{state}The operator continues without this run. Check the pod's events and the operator's log, and run "
+            f"check-cluster later. A new run of {NAME} would delete the new volume and start over."
+        ) from error
+
+
+def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
+    """Enable partial_revokes on the member if the primary has it. Persisted variables were on the old volume."""
+    primary, member = _primary_and_member(topology, pod)
+    if partial_revokes.is_enabled(primary.address, credentials):
+        partial_revokes.enable(member.address, credentials)
+
+
+def verify(topology: Topology, pod: str, credentials: Credentials) -> MemberComparison:
+    """Check that a member that has caught up has no other transactions than the primary.
+
+    Raises:
+        VerdictFail: The members differ.
+        StepError: The member's transactions could not be compared.
+    """
+    primary, member = _primary_and_member(topology, pod)
+    failure = f"{pod} was rebuilt and is ONLINE, so Routers send reads to it, but"
+    if errant := missing_on(primary, held_gtids(member.address, pod, credentials), credentials):
+        raise VerdictFail(
+            f"{failure} it has {describe_gtids(errant)} that the primary lacks. Run check-cluster to see whether its "
+            f"donor has them too, then run {NAME} for each member that does."
+        )
+    for _ in poll(COMPARE_SECONDS, interval=5.0):
+        comparison = compare_members(topology, credentials)
+        if comparison.differences:
+            raise VerdictFail(f"{failure} {comparison.summary()}. To repair the cluster, {ADVICE}.")
+        if {pod, primary.pod} <= set(comparison.compared):
+            return comparison
+    raise StepError(
+        f"{failure} it could not be compared with the primary: {comparison.summary()}. Run check-cluster after the "
+        "cluster has committed a transaction."
+    )
+
+
+def _primary_and_member(topology: Topology, pod: str) -> tuple[Member, Member]:
+    member = topology.member_in_pod(pod)
+    if topology.primary is None or member is None:
+        raise Temporary(f"The group has no primary, or {pod} has left it: {topology.summary()}.")
+    return topology.primary, member

@@ -1,0 +1,182 @@
+"""The steps of rebuild-member: a read-only preflight that makes the plan, and the rebuild that follows it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+
+import click
+
+from steps.declare import option, parameter, step, target_options
+from steps.errors import BadParameters, Refused
+from steps.kube import client
+from steps.kube.client import Kube
+from steps.kube.declared import with_declared
+from steps.locks.hold import HeldLock, hold_lock
+from steps.log import log
+from steps.mysql.connection import Credentials, root_credentials
+from steps.mysql.gtid import GtidSet
+from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
+from steps.options import dry_run as dry_run_option
+from steps.options import workflow as workflow_option
+from steps.parameters import Text
+from steps.rebuild_member import result, survey, volume
+from steps.rebuild_member.plan import NAME, Facts, describe_plan, losses, parse_accepted, refusals, resolve_member
+
+MEMBER = Text("a pod name or an ordinal", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="orders-db-2")
+ACCEPT = Text("a comma-separated list of finding names", "a-z,-", 120, first="a-z", last="a-z", form="choices")
+UID = Text("a UID", "0-9a-f-", 36)
+GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
+
+CHECK_SECONDS = 600
+"""Time that the lock of a run outside a workflow allows for the checks, in addition to the timeout."""
+
+member_option = option(
+    "--member", required=True, type=MEMBER, help="Pod of the member to rebuild, or its ordinal, such as 2."
+)
+accept_option = option(
+    "--accept",
+    type=ACCEPT,
+    default=None,
+    help="Losses to accept, separated by commas. errant-transactions: discard the member's transactions that the "
+    "group lacks. divergence: discard those that differ from the primary's under the same GTID. unreachable: delete "
+    "the data of a member that does not respond, without checking it.",
+)
+
+
+@dataclass(frozen=True)
+class RebuildPreflightOutputs:
+    go: bool = parameter("Whether the rebuild continues. False for a dry run.")
+    needs_approval: bool = parameter("Whether the rebuild requires approval because this is a production cluster.")
+    claim_uid: str = parameter("UID of the claim to delete.")
+    errant_gtids: str = parameter("GTID set of the member's transactions that the group lacks.", is_global=True)
+    plan: str = parameter("The plan and the results of the checks, or the reasons for a refusal.", is_global=True)
+
+
+@dataclass(frozen=True)
+class RebuildMemberOutputs:
+    server_uuid: str = parameter("Server UUID of the rebuilt member.", is_global=True)
+    summary: str = parameter("Summary of the rebuild and of the final checks.", is_global=True)
+
+
+@step("rebuild-preflight")
+@target_options
+@workflow_option
+@member_option
+@accept_option
+@dry_run_option
+def rebuild_preflight(
+    namespace: str, cluster: str, workflow: str, member: str, accept: str | None, dry_run: bool
+) -> RebuildPreflightOutputs:
+    """Check that a member can be rebuilt safely, and show the plan. A dry run ends after this step."""
+    accepted = parse_accepted(accept)
+    kube = client.connect(namespace)
+    # An unreadable declaration could hide that the cluster needs approval.
+    resource = with_declared(kube, kube.cluster(cluster), strict=True)
+    pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
+    credentials = root_credentials(kube, resource)
+    facts = survey.with_comparisons(kube, survey.read_facts(kube, cluster, pod, workflow, credentials), credentials)
+    errant = str(facts.own_errant)
+    if reasons := refusals(facts, accepted):
+        refusal = f"{'dry run: it would be ' if dry_run else ''}refused: {'; '.join(reasons)}"
+        raise Refused.because(reasons, RebuildPreflightOutputs(False, False, "", errant, refusal))
+    plan = describe_plan(facts, dry_run=dry_run)
+    log("plan-made", plan=plan, dry_run=dry_run)
+    production = (resource["metadata"].get("labels") or {}).get(ENVIRONMENT_LABEL) == "production"
+    return RebuildPreflightOutputs(not dry_run, production and not dry_run, facts.claim_uid, errant, plan)
+
+
+@step(NAME)
+@target_options
+@workflow_option
+@member_option
+@accept_option
+@option(
+    "--timeout-seconds",
+    type=click.IntRange(5, 7 * 86400),
+    default=3600,
+    help="Timeout in seconds for the old server to stop and for the new one to copy the data and catch up.",
+)
+@option(
+    "--claim-uid", required=True, type=UID, help="Output claim-uid of rebuild-preflight. No other claim is deleted."
+)
+@option("--errant-gtids", type=GTIDS, default=None, help="Output errant-gtids of rebuild-preflight.")
+def rebuild_member(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    member: str,
+    accept: str | None,
+    timeout_seconds: int,
+    claim_uid: str,
+    errant_gtids: str | None,
+) -> RebuildMemberOutputs:
+    """Delete a member's claim and pod, and wait until its replacement is ONLINE and agrees with the primary.
+
+    The progress is read from the claim, not from the lock, so a retry is safe even after the lock was released.
+    """
+    accepted = parse_accepted(accept)
+    try:
+        planned = GtidSet.parse(errant_gtids or "")
+    except ValueError as error:
+        raise BadParameters(f"errant-gtids: {error}. Pass the output of rebuild-preflight.") from error
+    kube = client.connect(namespace)
+    resource = kube.cluster(cluster)
+    pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
+    credentials = root_credentials(kube, resource)
+    state = {"member": pod, "claim_uid": claim_uid}
+    with hold_lock(kube, cluster, workflow, NAME, state=state, expires_after=timeout_seconds + CHECK_SECONDS) as held:
+        if volume.is_in_service(kube, cluster, pod, claim_uid):
+            _check_and_delete(kube, cluster, pod, credentials, held, claim_uid, accepted, planned)
+        else:
+            log("run-resumed", member=pod, why="the planned claim was already deleted, so nothing more is deleted")
+        saved = held.lock.previous_state
+        old_uuid = str(saved.get("server_uuid") or "")
+        topology = result.wait_for_member(
+            kube, cluster, pod, credentials, claim_uid=claim_uid, old_uuid=old_uuid, seconds=timeout_seconds
+        )
+        result.copy_partial_revokes(topology, pod, credentials)
+        comparison = result.verify(topology, pod, credentials)
+    uuid = topology.views[pod].own_id
+    lines = [
+        f"{cluster}: {pod} is ONLINE on a new volume and in the metadata as {uuid}",
+        f"group: {topology.summary()}",
+        f"{pod} has caught up, and has no GTID that the primary lacks",
+        f"{comparison.summary()}; table contents were not compared",
+        *(f"accepted loss: {loss}" for loss in saved.get("losses") or []),
+    ]
+    log("member-rebuilt", member=pod, server_uuid=uuid)
+    return RebuildMemberOutputs(uuid, "\n  ".join(lines))
+
+
+def _check_and_delete(
+    kube: Kube,
+    cluster: str,
+    pod: str,
+    credentials: Credentials,
+    held: HeldLock,
+    claim_uid: str,
+    accepted: Collection[str],
+    planned: GtidSet,
+) -> None:
+    """Repeat all checks under the lock, because an approval may be hours old. Then delete the claim and the pod."""
+
+    def read() -> Facts:
+        return survey.read_facts(kube, cluster, pod, held.lock.workflow, credentials, planned)
+
+    def require_safe(facts: Facts) -> None:
+        reasons = refusals(facts, accepted, planned)
+        if reasons and facts.claim_deleted:
+            unfinished = volume.unfinished_message(cluster, pod)
+            raise Refused(f"Refused to delete the pod: {'; '.join(reasons)}. {unfinished}")
+        if reasons:
+            raise Refused.because(reasons)
+
+    facts = survey.with_comparisons(kube, read(), credentials)
+    require_safe(facts)
+    view, member = facts.topology.views.get(pod), facts.topology.member_in_pod(pod)
+    old_uuid = view.own_id if view else member.id if member else ""
+    held.save({"server_uuid": old_uuid, "losses": list(losses(facts).values())})
+    # Comparing binary logs can take a minute, during which the group may have changed.
+    require_safe(replace(read(), donor_comparison=facts.donor_comparison, own_comparison=facts.own_comparison))
+    volume.delete(kube, cluster, pod, claim_uid)

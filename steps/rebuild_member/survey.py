@@ -1,0 +1,115 @@
+"""Reads the facts on which the safety checks of a rebuild are based. Nothing is changed."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from steps.binlogs.divergence import MemberComparison, compare_members
+from steps.errors import StepError
+from steps.health.read_facts import beyond_primary
+from steps.kube.client import Kube
+from steps.kube.pods import is_terminating, name_of
+from steps.locks.hold import lock_refusals
+from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.gtid import GtidSet
+from steps.mysql.old_volumes import claim_of
+from steps.mysql.topology import Member, Topology, server_addresses
+from steps.mysql.waiting import ClusterSnapshot, read_cluster
+from steps.rebuild_member import volume
+from steps.rebuild_member.plan import Facts, donors
+
+ANSWER_SECONDS = 10.0
+"""Timeout for reading one server's GTID sets."""
+
+_RECEIVED_SQL = (
+    "SELECT received_transaction_set FROM performance_schema.replication_connection_status"
+    " WHERE channel_name = 'group_replication_applier'"
+)
+
+
+def read_facts(
+    kube: Kube, cluster: str, pod: str, workflow: str, credentials: Credentials, known: GtidSet | None = None
+) -> Facts:
+    """Read the group, the claim and the GTID sets. `with_comparisons` adds the slower comparison of binary logs.
+
+    Args:
+        known: Transactions that an earlier check found to be errant on the member.
+    """
+    claim = volume.find_claim(kube, pod)
+    obstacles = volume.claim_refusals(kube, pod, claim)
+    snapshot = read_cluster(kube, cluster, credentials)
+    topology = snapshot.topology
+    silence = "" if pod in topology.views else topology.unreachable.get(pod, "its pod does not exist")
+    errant = {}
+    if (primary := topology.primary) is not None and primary.pod in topology.views:
+        for donor in donors(topology, pod):
+            if donor.id != primary.id and donor.pod in topology.views:
+                errant[donor.pod] = missing_on(primary, held_gtids(donor.address, donor.pod, credentials), credentials)
+        if not silence:
+            try:
+                held = held_gtids(server_addresses(snapshot.servers)[pod], pod, credentials)
+            except StepError as error:
+                silence = str(error)
+            else:
+                # Known errant transactions will not arrive on the primary, so do not wait for them again.
+                known = held & (known or GtidSet())
+                errant[pod] = known | missing_on(primary, held - known, credentials)
+    return Facts(
+        topology=topology,
+        pod=pod,
+        claim=claim_of(pod),
+        claim_uid=str(claim["metadata"]["uid"]) if claim else "",
+        claim_deleted=claim is not None and is_terminating(claim),
+        leaving=[name_of(server) for server in snapshot.servers if is_terminating(server)],
+        obstacles=[*_cluster_refusals(snapshot, pod, workflow), *obstacles],
+        silence=" ".join(silence.split()).partition(". ")[0],  # The driver's timeout message continues with advice.
+        errant=errant,
+    )
+
+
+def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Facts:
+    """Compare the recent transactions of the possible donors, and those of the member with the primary's."""
+    topology, pod = facts.topology, facts.pod
+    primary = topology.primary
+    if primary is None or primary.pod == pod:
+        return facts
+    facts = replace(facts, donor_comparison=_compare(topology, donors(topology, pod), credentials))
+    if facts.silence:
+        return facts
+    # A server that has left the group, for example after an applier error, still has its binary log.
+    address = server_addresses(kube.servers(topology.cluster)).get(pod, "")
+    own = replace(primary, id=topology.views[pod].own_id, role="", pod=pod, address=address)
+    return replace(facts, own_comparison=_compare(topology, (primary, own), credentials))
+
+
+def held_gtids(address: str, pod: str, credentials: Credentials) -> GtidSet:
+    """Return the transactions that a server has executed, or has received from a group and not applied yet."""
+    timeouts = {"timeout": ANSWER_SECONDS, "read_timeout": ANSWER_SECONDS}
+    with session(address, SERVER_PORT, credentials, what=pod, **timeouts) as connection:
+        rows = [*query(connection, _RECEIVED_SQL), *query(connection, "SELECT @@global.gtid_executed")]
+    return GtidSet.parse(",".join(str(row[0]) for row in rows if row[0]))
+
+
+def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> GtidSet:
+    """Return the transactions in `gtids` that the primary lacks, after giving it time to commit them."""
+    with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+        return GtidSet.parse(beyond_primary(connection, str(gtids)))
+
+
+def _compare(topology: Topology, members: tuple[Member, ...], credentials: Credentials) -> MemberComparison:
+    if len(members) < 2:
+        return MemberComparison()
+    return compare_members(Topology(topology.cluster, len(members), members), credentials)
+
+
+def _cluster_refusals(snapshot: ClusterSnapshot, pod: str, workflow: str) -> list[str]:
+    # A member that the operator failed to register can be rebuilt, but the others must be in the metadata.
+    pending = replace(
+        snapshot.pending,
+        unregistered=tuple(name for name in snapshot.pending.unregistered if name != pod),
+        unfinished=tuple(name for name in snapshot.pending.unfinished if name != pod),
+    )
+    reasons = [*lock_refusals(snapshot.cluster, workflow), *pending.reasons()]
+    if is_terminating(snapshot.cluster):
+        reasons.append(f"{snapshot.topology.cluster} is being deleted, so no new server would start")
+    return reasons

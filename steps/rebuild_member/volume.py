@@ -1,0 +1,96 @@
+"""Finds and deletes a member's PersistentVolumeClaim and the pod that holds it.
+
+Kubernetes keeps a deleted claim until no pod uses it, and the StatefulSet then creates a new claim with the same name.
+Only the UID distinguishes the two, so every deletion is conditional on the UID that the plan recorded.
+"""
+
+from __future__ import annotations
+
+import signal
+from contextlib import suppress
+
+from steps.kube.client import Kube, Object
+from steps.kube.errors import Conflict, NotFound
+from steps.kube.pods import is_terminating, name_of
+from steps.locks.record import ClusterLock
+from steps.log import log
+from steps.mysql.old_volumes import claim_of
+from steps.rebuild_member.plan import NAME
+
+
+def find_claim(kube: Kube, pod: str) -> Object | None:
+    """Return the claim that the StatefulSet assigns to a server's pod, or None if it does not exist."""
+    return next((claim for claim in kube.all("persistentvolumeclaims") if name_of(claim) == claim_of(pod)), None)
+
+
+def old_claim(kube: Kube, pod: str, uid: str) -> Object | None:
+    """Return the pod's claim if it still has the UID `uid`, and None if it was removed or replaced."""
+    claim = find_claim(kube, pod)
+    return claim if claim is not None and claim["metadata"]["uid"] == uid else None
+
+
+def claim_refusals(kube: Kube, pod: str, claim: Object | None) -> list[str]:
+    """Return the reasons why deleting a claim and its pod would not give that member, and only it, a new volume."""
+    name = claim_of(pod)
+    if claim is None:
+        return [f"the claim {name} does not exist: if the StatefulSet does not create it, check its events"]
+    reasons = []
+    for each in kube.all("pods"):
+        volumes = each["spec"].get("volumes") or []
+        uses_it = any((volume.get("persistentVolumeClaim") or {}).get("claimName") == name for volume in volumes)
+        if name_of(each) == pod and not uses_it:
+            reasons.append(f"{pod} does not use the claim {name}: check the volumes in the cluster's spec.podSpec")
+        elif name_of(each) != pod and uses_it:
+            reasons.append(f"pod {name_of(each)} also uses the claim {name} and would block its deletion: delete it")
+    return reasons
+
+
+def is_in_service(kube: Kube, cluster: str, pod: str, uid: str) -> bool:
+    """Return whether the old claim stays until this run deletes it or its pod."""
+    claim = old_claim(kube, pod, uid)
+    return claim is not None and (not is_terminating(claim) or _holder(kube, cluster, pod, uid) is not None)
+
+
+def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
+    """Delete the claim with the UID `uid`, then the pod that holds it. SIGTERM is deferred until both are deleted."""
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+    try:
+        with suppress(NotFound, Conflict):  # The claim has already been removed or replaced.
+            kube.delete("persistentvolumeclaims", claim_of(pod), uid=uid)
+            log("member-claim-deleted", claim=claim_of(pod), uid=uid)
+        if (holder := _holder(kube, cluster, pod, uid)) is not None:
+            with suppress(NotFound, Conflict):  # A replacement pod cannot start on a deleted claim.
+                kube.delete("pods", pod, uid=holder["metadata"]["uid"])
+                log("member-pod-deleted", pod=pod)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
+def unfinished_message(cluster: str, pod: str) -> str:
+    """Describe a rebuild that deleted the claim but not the pod."""
+    return (
+        f"The claim {claim_of(pod)} is marked for deletion, which cannot be undone. {pod} keeps its data until the pod "
+        f"is deleted. To finish the rebuild, run {NAME} with cluster={cluster} and member={pod}."
+    )
+
+
+def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
+    """Log a warning if the run that left `lock` ended between the deletions of the claim and the pod.
+
+    A cleanup does not delete the pod. The run was stopped or refused, and the member may be the primary by now.
+    """
+    pod, uid = (str(lock.previous_state.get(key) or "") for key in ("member", "claim_uid"))
+    if not pod.rpartition("-")[2].isdecimal():  # The lock was edited.
+        return
+    claim = old_claim(kube, pod, uid)
+    if claim is not None and is_terminating(claim) and _holder(kube, cluster, pod, uid) is not None:
+        log("rebuild-unfinished", cluster=cluster, message=unfinished_message(cluster, pod))
+
+
+def _holder(kube: Kube, cluster: str, pod: str, uid: str) -> Object | None:
+    """Return the member's pod if it keeps the old claim from being removed, and is not being deleted."""
+    found = next((server for server in kube.servers(cluster) if name_of(server) == pod), None)
+    if found is None or is_terminating(found) or not found["spec"].get("nodeName"):
+        return None
+    # Read the claim after the pod. If the old claim still exists, this pod cannot be using its replacement.
+    return found if old_claim(kube, pod, uid) is not None else None

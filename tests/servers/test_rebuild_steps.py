@@ -1,0 +1,300 @@
+"""Tests of the steps of rebuild-member with a real group and API server. The tests play the part of the controllers."""
+
+from contextlib import contextmanager, suppress
+
+import pytest
+from binlog_help import sql
+from mysql_group import FORGET, GROUP, REGISTER, THREE
+from roles_help import may
+from test_diverged_members import catch_up, commit_empty, insert, next_gtid, on_secondary, shop, stopped
+from test_mysql_switch_primary import READY, make_cluster, object_of
+
+from steps.check_cluster.examine import examine
+from steps.errors import Refused, StepError, TimedOut, VerdictFail
+from steps.health import read_facts
+from steps.kube.client import CLUSTER_LABEL, Kube
+from steps.kube.errors import NotFound
+from steps.kube.pods import is_terminating
+from steps.locks import cluster_lock, journal
+from steps.mysql.connection import query
+from steps.reap.step import reap
+from steps.rebuild_member import survey, volume
+from steps.rebuild_member.step import rebuild_member, rebuild_preflight
+from steps.undo.step import drill_undo
+
+__all__ = ["shop"]
+pytestmark = pytest.mark.timeout(900)
+POD, CLAIM, CLAIMS = "demo-2", "datadir-demo-2", "persistentvolumeclaims"
+TARGET = {"namespace": "tiphys", "cluster": "demo", "workflow": "rebuild-1"}
+SOURCE = "bbbbbbbb-bbbb-bbbb-bbbb-bbbbbbbbbbbb"
+
+
+class Killed(BaseException):
+    """Ends a step without any cleanup."""
+
+
+@pytest.fixture(scope="module")
+def kube(group, kube):
+    make_cluster(kube)
+    for number in (0, 1):
+        make_claim(kube, f"datadir-demo-{number}")
+    return kube
+
+
+@pytest.fixture(autouse=True)
+def fresh(kube, group, shop, monkeypatch):
+    monkeypatch.setattr(read_facts, "ERRANT_SECONDS", 0.0)  # No client writes during these tests.
+    cluster_lock.release(kube, "demo", "rebuild-1")
+    kube.label("innodbclusters", "demo", {"tiphys.dev/environment": None})
+    replace_volume(kube)
+    catch_up(group)
+
+
+def make_claim(kube, name):
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    kube.create(CLAIMS, object_of("PersistentVolumeClaim", name, spec=spec))
+    kube.patch(CLAIMS, name, {"metadata": {"finalizers": ["kubernetes.io/pvc-protection"]}})
+
+
+def make_pod(kube, name, labels):
+    spec = {
+        "containers": [{"name": "mysql", "image": "localhost/host:1"}],
+        "nodeName": "node-2",
+        "volumes": [{"name": "datadir", "persistentVolumeClaim": {"claimName": CLAIM}}],
+    }
+    kube.create("pods", object_of("Pod", name, labels=labels, spec=spec))
+    set_address(kube, name, THREE[2])
+
+
+def set_address(kube, pod, address):
+    status = {"phase": "Running", "podIP": address, "conditions": READY}
+    kube.patch("pods", pod, {"status": status}, subresource="status")
+
+
+def replace_volume(kube):
+    """Give the member a new claim and pod, as Kubernetes does. The server itself stays the same."""
+    kube.delete("pods", POD, grace_seconds=0)
+    with suppress(NotFound):
+        kube.delete(CLAIMS, CLAIM)
+        kube.patch(CLAIMS, CLAIM, {"metadata": {"finalizers": None}})
+    make_claim(kube, CLAIM)
+    make_pod(kube, POD, {CLUSTER_LABEL: "demo", "component": "mysqld"})
+
+
+def deleted(kube):
+    return [item["metadata"]["name"] for item in [*kube.all(CLAIMS), *kube.all("pods")] if is_terminating(item)]
+
+
+def is_locked(kube):
+    return cluster_lock.read(kube.cluster("demo")) is not None or journal.entries(kube) != []
+
+
+def preflight(member="2", accept=None, dry_run=False):
+    return rebuild_preflight.function(**TARGET, member=member, accept=accept, dry_run=dry_run)
+
+
+def rebuild(plan, accept=None, seconds=0):
+    planned = {"claim_uid": plan.claim_uid, "errant_gtids": plan.errant_gtids}
+    return rebuild_member.function(**TARGET, member=POD, accept=accept, timeout_seconds=seconds, **planned)
+
+
+def killed(monkeypatch, plan, resource):
+    """Run the step, and kill it just before it deletes an object of a resource."""
+    real = Kube.delete
+
+    def delete(self, kind, name, **options):
+        if kind == resource:
+            raise Killed
+        real(self, kind, name, **options)
+
+    with monkeypatch.context() as patch, pytest.raises(Killed):
+        patch.setattr(Kube, "delete", delete)
+        rebuild(plan)
+
+
+@contextmanager
+def errant(group, gtid):
+    """Commit a transaction on the member, which must be outside the group. Afterwards the group accepts it."""
+    on_secondary(group[2], *commit_empty(gtid))
+    try:
+        yield
+    finally:
+        sql(group[0], *commit_empty(gtid))
+
+
+def test_dry_run_shows_the_plan_and_only_a_real_run_in_production_needs_approval(kube):
+    assert not preflight().needs_approval
+    kube.create(
+        "configmaps", object_of("ConfigMap", "tiphys-clusters", data={"demo": "labels: {environment: production}"})
+    )
+    try:
+        dry, real = preflight(dry_run=True), preflight()
+    finally:
+        kube.delete("configmaps", "tiphys-clusters")
+    assert (dry.go, dry.needs_approval, real.go, real.needs_approval) == (False, False, True, True)
+    assert f"delete the claim {CLAIM}" in dry.plan and "demo-0, demo-1 agree" in dry.plan
+    assert deleted(kube) == [] and not is_locked(kube)
+
+
+def test_only_the_members_claim_and_pod_are_deleted_within_the_role(kube, monkeypatch):
+    requests, real = [], Kube._call
+
+    def call(self, method, path, *rest, **extra):
+        requests.append((method, path, extra.get("body")))
+        return real(self, method, path, *rest, **extra)
+
+    uids = [kube.get(CLAIMS, CLAIM)["metadata"]["uid"], kube.get("pods", POD)["metadata"]["uid"]]
+    monkeypatch.setattr(Kube, "_call", call)
+    with pytest.raises(TimedOut, match=r"old claim datadir-demo-2 has not been removed.*would delete the new volume"):
+        rebuild(preflight())
+    drill_undo.function(**TARGET, keep_ledger=True)
+    assert [each for each in requests if not may("tiphys-rebuilds", *each[:2])] == []
+    assert [body["preconditions"]["uid"] for method, _, body in requests if method == "DELETE"] == uids
+    assert deleted(kube) == [CLAIM, POD] and not is_locked(kube)
+
+
+@pytest.mark.parametrize("resource", [pytest.param(CLAIMS, marks=pytest.mark.soak), "pods"])
+def test_step_that_was_killed_before_a_deletion_resumes(kube, monkeypatch, resource):
+    plan = preflight()
+    killed(monkeypatch, plan, resource)
+    assert deleted(kube) == ([CLAIM] if resource == "pods" else []) and is_locked(kube)
+    with pytest.raises(TimedOut):
+        rebuild(plan)
+    assert deleted(kube) == [CLAIM, POD]
+
+
+def test_retry_after_the_lock_was_released_verifies_and_keeps_the_new_volume(kube, group):
+    plan = preflight()
+    replace_volume(kube)
+    volume.delete(kube, "demo", POD, plan.claim_uid)
+    sql(group[0], "SET GLOBAL partial_revokes = ON")
+    try:
+        outputs = rebuild(plan, seconds=120)
+        assert sql(group[2], "SELECT @@partial_revokes") == [(1,)]
+    finally:
+        for server in group:
+            sql(server, "RESET PERSIST IF EXISTS partial_revokes", "SET GLOBAL partial_revokes = OFF")
+    assert outputs.server_uuid == sql(group[2], "SELECT @@server_uuid")[0][0]
+    assert "demo-0, demo-1, demo-2 agree" in outputs.summary
+    assert deleted(kube) == [] and not is_locked(kube)
+
+
+def test_new_claim_with_the_old_data_fails(kube, monkeypatch):
+    plan = preflight()
+    killed(monkeypatch, plan, "pods")
+    replace_volume(kube)
+    with pytest.raises(StepError, match="old data was not erased"):
+        rebuild(plan, seconds=120)
+
+
+@pytest.mark.parametrize("cleanup", ["drill-undo", pytest.param("reap", marks=pytest.mark.soak)])
+def test_cleanup_between_the_deletions_keeps_the_pod_and_a_new_run_finishes(kube, monkeypatch, capsys, cleanup):
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "rebuild-1")
+    killed(monkeypatch, preflight(), "pods")
+    reap.function(namespace="tiphys") if cleanup == "reap" else drill_undo.function(**TARGET, keep_ledger=True)
+    assert deleted(kube) == [CLAIM] and not is_locked(kube) and "rebuild-unfinished" in capsys.readouterr().err
+    if cleanup == "reap":
+        (finding,) = (f for f in examine(kube, "demo", "no bucket", timeout=20).findings if f.check == "deleted claim")
+        assert f"rebuild-member with member={POD}" in str(finding)
+    with pytest.raises(TimedOut):
+        rebuild(preflight())
+    assert deleted(kube) == [CLAIM, POD]
+
+
+def test_member_that_becomes_the_primary_during_the_checks_is_kept(kube, group, monkeypatch):
+    plan, real = preflight(), survey.with_comparisons
+    promote = "SELECT group_replication_set_as_primary(@@server_uuid)"
+
+    def compare_then_fail_over(*arguments):
+        facts = real(*arguments)
+        sql(group[2], promote)
+        return facts
+
+    monkeypatch.setattr(survey, "with_comparisons", compare_then_fail_over)
+    try:
+        with pytest.raises(Refused, match="nothing was changed: demo-2 is the primary"):
+            rebuild(plan)
+    finally:
+        sql(group[0], promote)
+    assert deleted(kube) == [] and not is_locked(kube)
+
+
+def test_errant_transactions_are_discarded_only_as_far_as_the_plan_named_them(kube, group):
+    with stopped(group, 2), errant(group, f"{SOURCE}:1"):
+        with pytest.raises(Refused, match=rf"demo-2 has 1 transaction \({SOURCE}:1\)"):
+            preflight()
+        plan = preflight(accept="errant-transactions")
+        with errant(group, f"{SOURCE}:2"), pytest.raises(Refused, match=rf"{SOURCE}:2\).*the plan did not name"):
+            rebuild(plan, accept="errant-transactions")
+        assert deleted(kube) == []
+        with pytest.raises(TimedOut):
+            rebuild(plan, accept="errant-transactions")
+        assert deleted(kube) == [CLAIM, POD]
+
+
+def test_extra_gtid_on_an_online_member_is_found_in_a_donor_and_in_the_result(kube, monkeypatch):
+    # An ONLINE member sends its transactions to the group, so the extra GTID is added when the set is read.
+    real, extra = survey.query, [(f"{SOURCE}:9",)]
+
+    def with_extra(connection, statement):
+        return real(connection, statement) + (extra if connection.server_host == THREE[2] else [])
+
+    plan = preflight()
+    monkeypatch.setattr(survey, "query", with_extra)
+    with pytest.raises(Refused, match=f"demo-2 could be the donor.*{SOURCE}:9"):
+        preflight(member="demo-1", accept="errant-transactions")
+    replace_volume(kube)
+    with pytest.raises(VerdictFail, match=f"{SOURCE}:9"):
+        rebuild(plan, accept="errant-transactions", seconds=120)
+
+
+@pytest.mark.soak
+def test_divergence_under_equal_gtid_sets_is_found_in_the_member_a_donor_and_the_result(kube, group):
+    plan = preflight()
+    with stopped(group, 2):
+        on_secondary(group[2], *commit_empty(next_gtid(group[0])))
+        sql(group[0], insert())
+        catch_up(group)
+        with pytest.raises(Refused, match=f"demo-2 differs from the primary.*{GROUP}.*accept=divergence"):
+            preflight()
+    assert "accepted loss: demo-2 differs" in preflight(accept="divergence").plan
+    with pytest.raises(Refused, match="possible donors have diverged"):
+        preflight(member="1", accept="divergence")
+    replace_volume(kube)
+    with pytest.raises(VerdictFail, match="the members have diverged"):
+        rebuild(plan, seconds=120)
+
+
+def test_member_that_stops_responding_after_the_plan_is_refused(kube):
+    plan = preflight()
+    set_address(kube, POD, None)
+    with pytest.raises(Refused, match="accept=unreachable"):
+        rebuild(plan)
+    assert deleted(kube) == []
+
+
+def test_claim_that_another_pod_uses_is_refused(kube):
+    make_pod(kube, "debug", {})
+    try:
+        with pytest.raises(Refused, match="pod debug also uses the claim"):
+            preflight()
+    finally:
+        kube.delete("pods", "debug", grace_seconds=0)
+
+
+@pytest.mark.parametrize("fault", ["does not list demo-2", "still lists the old server"])
+def test_ready_pod_and_online_member_are_not_enough_without_correct_metadata(kube, group, fast_clock, fault):
+    plan = preflight()
+    replace_volume(kube)
+    own = [THREE[2], sql(group[2], "SELECT @@server_uuid")[0][0], THREE[2]]
+    forget, register = (FORGET, own[1:2]), (REGISTER, own)
+    stale = (REGISTER, ["demo-2.demo-instances:3306", SOURCE, "demo-2.demo-instances:3306"]), (FORGET, [SOURCE])
+    damage, repair = (forget, register) if "not list" in fault else stale
+    with group[0].connect() as connection:
+        query(connection, *damage)
+        try:
+            catch_up(group)
+            with pytest.raises(TimedOut, match=fault):
+                rebuild(plan, seconds=30)
+        finally:
+            query(connection, *repair)

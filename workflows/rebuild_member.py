@@ -1,0 +1,56 @@
+"""Replaces the volume of a secondary with a new copy of the group's data."""
+
+from __future__ import annotations
+
+from hera.workflows import Step, Steps, WorkflowTemplate
+
+from steps.rebuild_member.step import rebuild_member, rebuild_preflight
+from steps.undo.step import drill_undo
+from workflows.drills import approval_of
+from workflows.overrides import AFTER_FAILURE
+from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.sizes import READING
+
+DESCRIPTION = """\
+Deletes the volume claim and the pod of one secondary, so that the operator adds a new server with the group's data. The
+run succeeds when that server is ONLINE, is in the cluster metadata and agrees with the primary.
+
+It refuses the primary, any risk to the quorum, and donors that differ from the primary. It also refuses a member that
+has transactions that the group lacks, or that does not respond, unless `accept` names that loss. A production cluster
+needs an approval. `dry-run` shows the plan.
+"""
+
+PLANNED = ("claim-uid", "errant-gtids")
+"""Options of the rebuild that are outputs of the preflight. They limit it to the losses that the plan showed."""
+
+
+def _planned(name: str) -> str:
+    return f"{{{{steps.{rebuild_preflight.name}.outputs.parameters.{name}}}}}"
+
+
+def build() -> WorkflowTemplate:
+    """Return the template. Its exit handler releases the cluster lock after a failure."""
+    parameters = workflow_parameters([rebuild_preflight, rebuild_member])
+    with runbook(
+        "rebuild-member",
+        title="Rebuild member",
+        summary="Replaces a secondary's data with the group's.",
+        description=DESCRIPTION,
+        parameters=[each for each in parameters if each.name not in PLANNED],
+        entrypoint="rebuild",
+        on_exit="afterwards",
+        service_account="tiphys-rebuilds",
+    ) as template:
+        preflight = container(rebuild_preflight, timeout="10m", size=READING)
+        rebuild = container(rebuild_member, size=READING)
+        undo = container(drill_undo, timeout="5m")
+        approval = approval_of("Delete this member's volume, as the output `plan` describes?")
+        with Steps(name="afterwards"):
+            # The run writes no test rows, so there is no ledger to clear.
+            call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
+        with Steps(name="rebuild"):
+            call(rebuild_preflight, preflight)
+            Step(name="approval", template=approval.name, when=f"{_planned('needs-approval')} == true")
+            values = {name: _planned(name) for name in PLANNED}
+            call(rebuild_member, rebuild, when=f"{_planned('go')} == true", values=values)
+    return template
