@@ -8,7 +8,7 @@ from typing import Any
 from tiphys.local.api.errors import AlreadyExists, ApiError, Conflict, NotFound
 from tiphys.local.api.informer import WorkQueue, reconcile_loop
 from tiphys.local.controllers.caches import Caches
-from tiphys.local.controllers.podstate import owned_by
+from tiphys.local.controllers.podstate import is_deleted, owned_by
 from tiphys.local.controllers.statefulset_plan import Plan, plan, status
 
 log = logging.getLogger(__name__)
@@ -36,8 +36,9 @@ class StatefulSetController:
         if owner is None:
             return
         pods = [pod for pod in self._caches.within("pods", key[0]) if owned_by(pod, owner)]
-        claims = {claim["metadata"]["name"] for claim in self._caches.within("persistentvolumeclaims", key[0])}
-        await self._apply_plan(owner, plan(owner, pods, claims))
+        claims = {claim["metadata"]["name"]: claim for claim in self._caches.within("persistentvolumeclaims", key[0])}
+        deleted = [name for name, claim in claims.items() if is_deleted(claim)]
+        await self._apply_plan(owner, plan(owner, pods, set(claims), deleted))
         new_status = status(owner, pods)
         if new_status != (owner.get("status") or {}):
             try:
@@ -71,6 +72,9 @@ class StatefulSetController:
         # Record Events after all pods have been created, so that recording does not delay the next pod.
         for name in created:
             await kube.event(owner, "SuccessfulCreate", f"create Pod {name} successful", component="statefulset")
+        for name, claim_name in changes.blocked:
+            message = f"create Pod {name} failed: pvc {claim_name} is being deleted"
+            await kube.event(owner, "FailedCreate", message, "Warning", component="statefulset")
         for old, reason in changes.delete:
             name = old["metadata"]["name"]
             try:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -29,12 +29,14 @@ REVISION = "controller-revision-hash"
 class Plan:
     """The changes to make now. A new plan is computed whenever a pod changes.
 
-    The `claims` are created before the pods. Each pod in `delete` is paired with a reason to log.
+    The `claims` are created before the pods. Each pod in `delete` is paired with a reason to log. Each pod name in
+    `blocked` is paired with the claim whose deletion must finish first.
     """
 
     claims: list[dict[str, Any]] = field(default_factory=list)
     create: list[dict[str, Any]] = field(default_factory=list)
     delete: list[tuple[Object, str]] = field(default_factory=list)
+    blocked: list[tuple[str, str]] = field(default_factory=list)
 
 
 def ordinal_of(name: str, pod: Object) -> int | None:
@@ -57,12 +59,13 @@ def replicas(owner: Object) -> int:
     return 1 if count is None else int(count)
 
 
-def plan(owner: Object, pods: Sequence[Object], claims: set[str]) -> Plan:
+def plan(owner: Object, pods: Sequence[Object], claims: set[str], deleted_claims: Collection[str] = ()) -> Plan:
     """Return the next changes for a StatefulSet.
 
     Args:
         pods: Pods that the StatefulSet controls.
         claims: Names of the claims in the StatefulSet's namespace.
+        deleted_claims: Those of `claims` that are marked for deletion.
     """
     result = Plan()
     if is_deleted(owner):
@@ -73,7 +76,10 @@ def plan(owner: Object, pods: Sequence[Object], claims: set[str]) -> Plan:
     ordinals = wanted_ordinals(owner)
     for ordinal in ordinals:
         pod = by_ordinal.get(ordinal)
-        if pod is None:
+        needed = [claim_name(template, owner, ordinal) for template in owner["spec"].get("volumeClaimTemplates") or []]
+        if pod is None and (deleted := [claim for claim in needed if claim in deleted_claims]):
+            result.blocked.append((f"{name}-{ordinal}", deleted[0]))
+        elif pod is None:
             _create(owner, ordinal, result)
             _claims(owner, ordinal, claims, result)
         elif is_deleted(pod):

@@ -79,7 +79,8 @@ def observed_states(members: Sequence[Member], diagnosis: Diagnosis) -> dict[str
 
     The operator notices a failed member only when its pod is Ready again or its deletion has been handled. A new member
     counts once it is in the metadata. The status can therefore lag by half a minute, and it keeps the value computed at
-    the last change.
+    the last change. It is also computed before an empty server joins, so a cluster whose member is being rebuilt is
+    ONLINE, with one member less.
     """
     registered = {item.uuid for item in diagnosis.registered}
     online = diagnosis.online if diagnosis.group else [m.name for m in members if m.view and m.view.in_group]
@@ -90,6 +91,8 @@ def observed_states(members: Sequence[Member], diagnosis: Diagnosis) -> dict[str
                 states[member.uid] = "out"
         elif member.ready and member.view and (member.view.uuid in registered or not registered):
             states[member.uid] = f"{member.restarts} {member.name in online}"
+        elif member.view and member.view.empty and not member.guarded:
+            states[member.uid] = "empty"
     return states
 
 

@@ -74,7 +74,7 @@ class MemberActions:
                 case Errant():
                     text = (
                         f"{member.name} cannot join because it has {action.count} transactions that the group does "
-                        "not have. To rebuild it from the group's data, delete its PersistentVolumeClaim and its pod"
+                        "not have. To rebuild it from the group's data, run rebuild-member"
                     )
                     work = partial(context.reporter.record_event, cluster, "ErrantTransactions", text, "Warning")
                     context.start_task("errant", work)
