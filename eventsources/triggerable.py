@@ -23,6 +23,9 @@ from steps.prune_backups.retention import RetentionRules
 INTERNAL_LABEL = "tiphys.dev/internal"
 """Label (value "true") on WorkflowTemplates that external callers may not start."""
 
+MANUAL_ONLY = frozenset({"rebuild-member"})
+"""Runbooks that no event may start, because they destroy data. Unlike internal templates, they are listed for users."""
+
 TARGETS = ("cluster", "namespace", "backup")
 """Parameters that an event must always set, even if the template has a default for them."""
 
@@ -103,7 +106,8 @@ def triggerable() -> tuple[Runbook, ...]:
         template = build() if build else None
         if isinstance(template, WorkflowTemplate):
             manifest = template.to_dict()
-            if (manifest["metadata"].get("labels") or {}).get(INTERNAL_LABEL) != "true":
+            is_internal = (manifest["metadata"].get("labels") or {}).get(INTERNAL_LABEL) == "true"
+            if not is_internal and manifest["metadata"]["name"] not in MANUAL_ONLY:
                 runbooks.append(runbook_of(manifest))
     return tuple(sorted(runbooks, key=lambda runbook: runbook.name))
 

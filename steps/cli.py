@@ -56,6 +56,8 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "load-sample-data": ("steps.load_sample_data.step:load_sample_data", "Fill a cluster with sample rows."),
     "prune-backups": ("steps.prune_backups.step:prune_backups", "Delete the backups that no retention rule keeps."),
     "reap": ("steps.reap.step:reap", "Clean up after interrupted runs."),
+    "rebuild-member": ("steps.rebuild_member.step:rebuild_member", "Replace a secondary's data with the group's."),
+    "rebuild-preflight": ("steps.rebuild_member.step:rebuild_preflight", "Check that a member may be rebuilt."),
     "restore": ("steps.restore.step:restore", "Restore a backup, or selected schemas and tables."),
     "rolling-restart": (
         "steps.rolling_restart.step:rolling_restart",

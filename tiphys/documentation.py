@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from eventsources.triggerable import NARROWED, TARGETS, WITHHELD
+from eventsources.triggerable import MANUAL_ONLY, NARROWED, TARGETS, WITHHELD
 from steps.log import events
 from tiphys.runs.listing import about
 
@@ -53,6 +53,8 @@ def _cell(text: str) -> str:
 def _template(manifest: dict[str, Any]) -> str:
     spec = manifest["spec"]
     lines = [f"## {manifest['metadata']['name']}", "", about(manifest), ""]
+    if manifest["metadata"]["name"] in MANUAL_ONLY:
+        lines += ["Webhooks, GitHub and alerts cannot start this runbook.", ""]
     if parameters := spec.get("arguments", {}).get("parameters", []):
         lines += ["| parameter | default | meaning |", "| --- | --- | --- |"]
         withheld = WITHHELD.get(manifest["metadata"]["name"], frozenset())

@@ -30,6 +30,7 @@ resources:
   - workflows/prune-backups.yaml
   - workflows/reap-once.yaml
   - workflows/reap.yaml
+  - workflows/rebuild-member.yaml
   - workflows/restore.yaml
   - workflows/rolling-restart.yaml
   - workflows/scale-cluster.yaml

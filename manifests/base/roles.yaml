@@ -121,6 +121,34 @@ rules:
     resourceNames: ["tiphys-clusters"]
     verbs: ["get"]
 ---
+# rebuild-member locks the InnoDBCluster, reads its root password, and deletes one member's volume claim and pod.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-rebuilds
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  - apiGroups: ["mysql.oracle.com"]
+    resources: ["innodbclusters"]
+    verbs: ["get", "list", "patch"]
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["pods", "persistentvolumeclaims"]
+    verbs: ["list", "delete"]
+  # A cluster can be declared as production here.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-clusters"]
+    verbs: ["get"]
+  # The journal of cluster locks.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-drills"]
+    verbs: ["get", "patch"]
+---
 # archive-binlogs reads the InnoDBCluster and its pods, and uses the root password to create its own MySQL account.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -544,6 +572,24 @@ subjects:
     namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-upgrades
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-rebuilds
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-rebuilds
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-rebuilds
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-rebuilds
     namespace: tiphys
 ---
 apiVersion: rbac.authorization.k8s.io/v1

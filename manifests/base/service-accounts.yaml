@@ -71,6 +71,15 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
+# Only for rebuild-member, which deletes a member's volume claim and pod.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-rebuilds
+  namespace: tiphys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+---
 # For reap, which cleans up after drills and verifications.
 apiVersion: v1
 kind: ServiceAccount

@@ -14,6 +14,6 @@ def drill_approval(approve: str) -> None:
     """Continue if the drill was approved with YES, and refuse otherwise."""
     if approve != "YES":
         raise Refused(
-            f"The drill was not approved: approve is {approve!r}, expected 'YES'. An approval that times out counts "
+            f"The run was not approved: approve is {approve!r}, expected 'YES'. An approval that times out counts "
             "as NO. Nothing was changed."
         )

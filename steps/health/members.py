@@ -10,6 +10,7 @@ from steps.health.finding import CRITICAL, OK, WARNING, Finding, unknown
 from steps.health.servers import Server
 from steps.locks import multi_primary
 from steps.mysql.topology import Topology
+from steps.report.verdict import count
 
 SINGLE = "group_replication_single_primary_mode"
 TOO_MANY = re.compile(r"\b1040\b")
@@ -55,7 +56,8 @@ def judge_members(facts: Facts) -> list[Finding]:
                 "members",
                 CRITICAL if spare == 0 else WARNING,
                 topology.summary(),
-                f"{missing} of {topology.expected} members missing; the group can tolerate {spare} more failures",
+                f"{missing} of {topology.expected} members missing; the group can tolerate "
+                f"{count(spare, 'more failure')}",
                 "check the pods that are not ready and the operator's log; if a member cannot rejoin because its data "
                 "is damaged, run rebuild-member",
             )
@@ -65,8 +67,8 @@ def judge_members(facts: Facts) -> list[Finding]:
             Finding(
                 "member count",
                 WARNING,
-                f"{topology.expected} servers",
-                f"the group can tolerate {(topology.expected - 1) // 2} failures",
+                count(topology.expected, "server"),
+                f"the group can tolerate {count((topology.expected - 1) // 2, 'failure')}",
                 f"run scale-cluster with servers={max(3, topology.expected + 1)}",
             )
         )

@@ -84,6 +84,8 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
     from steps.faults.registry import FAULTS
     from steps.mysql.connection import Credentials
     from steps.node_drain_drill import fault as drain
+    from steps.rebuild_member import volume as rebuild
+    from steps.rebuild_member.plan import NAME as REBUILD
     from steps.set_config import undo as settings_undo
     from steps.upgrade_cluster import rollback
 
@@ -94,6 +96,8 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
         settings_undo.undo_from_lock(kube, name, lock)
     if lock.fault == rollback.NAME:
         rollback.rollback_from_lock(kube, name, lock)
+    if lock.fault == REBUILD:
+        rebuild.report_unfinished(kube, name, lock)
     if (fault := FAULTS.get(lock.fault)) is not None:
         # Undoing a fault never needs SQL, so this works even if the cluster or its Secret was deleted.
         no_credentials = Credentials("", "")

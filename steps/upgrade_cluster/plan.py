@@ -100,7 +100,7 @@ class Plan:
                 f"an automatic rollback is possible only until the first server has run {target}, because {self.old} "
                 "does not start on data files of another series. After that, either run the upgrade again to resume "
                 "it, or roll back manually while an old member is still the primary. To do so, set spec.version "
-                "back. For each upgraded member, delete its claim (datadir-POD) and then its pod, so that it clones "
+                "back. For each upgraded member, run rebuild-member, so that it copies the data of "
                 f"an old member. Finally, run upgrade-cluster with version={self.old} to restore the StatefulSet's "
                 "update strategy"
             )

@@ -179,6 +179,6 @@ def test_transaction_missing_on_the_primary_is_errant(connection: Any, monkeypat
     monkeypatch.setattr(read_facts, "ERRANT_SECONDS", 0.0)
     own = query(connection, "SELECT @@global.gtid_executed")[0][0]
     assert executed_gtids(ADDRESS, "demo-0", ROOT, 5) == own
-    assert read_facts._beyond_primary(connection, own) == ""
+    assert read_facts.beyond_primary(connection, own) == ""
     errant = "11111111-2222-3333-4444-555555555555:1-3"
-    assert read_facts._beyond_primary(connection, f"{own},{errant}") == errant
+    assert read_facts.beyond_primary(connection, f"{own},{errant}") == errant

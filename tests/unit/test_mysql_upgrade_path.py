@@ -163,7 +163,7 @@ def test_plan_for_a_new_series_warns_that_in_place_rollback_is_impossible() -> N
     text = " ".join(plan(upgrade_path(v("8.4.6"), v("9.7.4"))).describe(dry_run=True).split())
     assert (
         "8.4.6 does not start on data files of another series" in text
-        and "delete its claim (datadir-POD) and then its pod" in text
+        and "For each upgraded member, run rebuild-member" in text
     )
 
 

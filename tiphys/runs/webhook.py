@@ -89,6 +89,8 @@ def post(url: str, template: str, values: dict[str, str], *, token: str, key: st
             problem = f"the webhook rejected the request ({error.code}): {_error_message(error.read())}"
             if error.code == 401:
                 problem += "; each namespace has its own token, so check that --url and -n belong together"
+            if error.code == 404:
+                problem += "; if the runbook cannot be started by events, use `tiphys submit`"
             if error.code not in (502, 503, 504):
                 break
         except OSError as error:

@@ -1,0 +1,450 @@
+# Rendered by `tiphys render` from workflows/rebuild_member.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: rebuild-member
+  annotations:
+    tiphys.dev/about: |
+      Deletes the volume claim and the pod of one secondary, so that the operator adds a new server with the group's data. The
+      run succeeds when that server is ONLINE, is in the cluster metadata and agrees with the primary.
+
+      It refuses the primary, any risk to the quorum, and donors that differ from the primary. It also refuses a member that
+      has transactions that the group lacks, or that does not respond, unless `accept` names that loss. A production cluster
+      needs an approval. `dry-run` shows the plan.
+    workflows.argoproj.io/description: Replaces a secondary's data with the group's.
+    workflows.argoproj.io/title: Rebuild member
+  labels:
+    app.kubernetes.io/part-of: tiphys
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+      - name: member
+        description: Pod of the member to rebuild, or its ordinal, such as 2.
+      - name: accept
+        description: 'Losses to accept, separated by commas. errant-transactions: discard the member''s transactions that the group lacks. divergence: discard those that differ from the primary''s under the same GTID. unreachable: delete the data of a member that does not respond, without checking it.'
+        value: ''
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: timeout-seconds
+        description: Timeout in seconds for the old server to stop and for the new one to copy the data and catch up.
+        value: "3600"
+  artifactGC:
+    strategy: Never
+  entrypoint: rebuild
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Number of completed runs.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: rebuild-member
+          - key: phase
+            value: '{{status}}'
+  onExit: afterwards
+  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-rebuilds
+  synchronization:
+    mutexes:
+      - name: cluster-{{workflow.parameters.cluster}}
+    semaphores:
+      - configMapKeyRef:
+          name: tiphys-settings
+          key: max-concurrent-runs
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: rebuild-preflight
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--member={{inputs.parameters.member}}"
+          - "--accept={{inputs.parameters.accept}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - rebuild-preflight
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: member
+          - name: accept
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: go
+            description: Whether the rebuild continues. False for a dry run.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/go
+          - name: needs-approval
+            description: Whether the rebuild requires approval because this is a production cluster.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/needs-approval
+          - name: claim-uid
+            description: UID of the claim to delete.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/claim-uid
+          - name: errant-gtids
+            description: GTID set of the member's transactions that the group lacks.
+            globalName: errant-gtids
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/errant-gtids
+          - name: plan
+            description: The plan and the results of the checks, or the reasons for a refusal.
+            globalName: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "10m"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: rebuild-member
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--member={{inputs.parameters.member}}"
+          - "--accept={{inputs.parameters.accept}}"
+          - "--timeout-seconds={{inputs.parameters.timeout-seconds}}"
+          - "--claim-uid={{inputs.parameters.claim-uid}}"
+          - "--errant-gtids={{inputs.parameters.errant-gtids}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - rebuild-member
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: member
+          - name: accept
+          - name: timeout-seconds
+          - name: claim-uid
+          - name: errant-gtids
+      outputs:
+        parameters:
+          - name: server-uuid
+            description: Server UUID of the rebuilt member.
+            globalName: server-uuid
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/server-uuid
+          - name: summary
+            description: Summary of the rebuild and of the final checks.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-undo
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--keep-ledger={{inputs.parameters.keep-ledger}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - drill-undo
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: keep-ledger
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Delete this member's volume, as the output `plan` describes?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: afterwards
+      steps:
+        - - name: drill-undo
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: "true"
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
+            when: '{{workflow.status}} != Succeeded'
+    - name: rebuild
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: rebuild-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: member
+                  value: '{{workflow.parameters.member}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+            template: rebuild-preflight
+        - - name: approval
+            template: approval
+            when: '{{steps.rebuild-preflight.outputs.parameters.needs-approval}} == true'
+        - - name: rebuild-member
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: member
+                  value: '{{workflow.parameters.member}}'
+                - name: accept
+                  value: '{{workflow.parameters.accept}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+                - name: claim-uid
+                  value: '{{steps.rebuild-preflight.outputs.parameters.claim-uid}}'
+                - name: errant-gtids
+                  value: '{{steps.rebuild-preflight.outputs.parameters.errant-gtids}}'
+            template: rebuild-member
+            when: '{{steps.rebuild-preflight.outputs.parameters.go}} == true'
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Rebuild member: {{workflow.parameters.cluster}}'
