@@ -13,6 +13,7 @@ from pathlib import Path
 import click
 
 from steps.check_cluster import metrics, report
+from steps.check_cluster.critical_findings import critical_findings
 from steps.check_cluster.examine import CheckedCluster, examine
 from steps.declare import artifact, option, outputs_folder, parameter, step, target_options
 from steps.errors import FoundCritical, FoundWarning, Refused, StepError
@@ -46,6 +47,11 @@ class CheckClusterOutputs:
     junit: Path | None = artifact("Findings as JUnit XML.", XML)
     prometheus: Path | None = artifact("Metrics in the Prometheus text format.", PROMETHEUS)
     clusters: str = parameter("Health of each cluster, such as `orders=ok shop=warning`.", is_global=True, default="")
+    critical_findings: str = parameter(
+        "Critical findings as a JSON list with the keys cluster, check, seen, means and run. At most 32 kB.",
+        is_global=True,
+        default="[]",
+    )
 
 
 @step("check-cluster")
@@ -161,6 +167,7 @@ def write_reports(
         junit=folder / XML,
         prometheus=folder / PROMETHEUS,
         clusters=" ".join(f"{cluster.name}={cluster.health}" for cluster in examined),
+        critical_findings=critical_findings(problems),
     )
     error = failure(problems, fail_on)
     if error is not None:
