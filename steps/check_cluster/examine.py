@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from steps.binlogs.divergence import compare_members
+from steps.health.backup_limit import read_backup_limit
 from steps.health.backup_status import backup_status
 from steps.health.binlogs import read_archiving
 from steps.health.declared import judge_declaration
@@ -68,7 +69,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         mycnf=str(snapshot.cluster["spec"].get("mycnf") or ""),
         config=config,
         config_error=config_error,
-        protection=backup_status(resource, backups),
+        protection=backup_status(resource, backups, read_backup_limit(kube)),
         archiving=read_archiving(resource, backups),
         comparison=compare_members(snapshot.topology, credentials),
         declaration=judge_declaration(declarations, snapshot.cluster),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,13 +13,15 @@ from pathlib import Path
 import click
 
 from steps.check_cluster import metrics, report
+from steps.check_cluster.cluster_metrics import cluster_metrics
 from steps.check_cluster.critical_findings import critical_findings
 from steps.check_cluster.examine import CheckedCluster, examine
 from steps.declare import artifact, option, outputs_folder, parameter, step, target_options
 from steps.errors import FoundCritical, FoundWarning, Refused, StepError
-from steps.health.backup_status import read_backups
+from steps.health.backup_limit import read_backup_limit
+from steps.health.backup_status import BackupStatus, backup_status, read_backups
 from steps.health.declared import judge_missing
-from steps.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, health
+from steps.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, first, health
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.kube.declared import read_declarations, with_declared
@@ -52,6 +54,8 @@ class CheckClusterOutputs:
         is_global=True,
         default="[]",
     )
+    cluster_metrics: str = parameter("Values of each cluster's metrics, as a JSON list.", is_global=True, default="[]")
+    checked_at: int = parameter("Time of the check, as a Unix timestamp.", is_global=True, default=0)
 
 
 @step("check-cluster")
@@ -81,24 +85,32 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     the ConfigMap tiphys-clusters but does not exist.
     """
     kube = client.connect(namespace)
+    listed_at = int(time.time())
     declarations, existing = read_declarations(kube), kube.all("innodbclusters")
     resources = [declarations.apply(item) for item in existing if not item["metadata"].get("deletionTimestamp")]
     # Skip the scratch clusters of backup verifications, which exist for only a few minutes.
-    names = [name_of(item) for item in resources if SCRATCH_LABEL not in (item["metadata"].get("labels") or {})]
-    if not names:
+    by_name = {name_of(item): item for item in resources if SCRATCH_LABEL not in (item["metadata"].get("labels") or {})}
+    if not by_name:
         log("clusters-not-found", namespace=namespace)
     backups = read_backups(resources)
     missing = judge_missing(declarations, existing)
     for name, finding in missing:
         _log_finding(name, finding)
-    checked, refusals = [], []
-    for name in names:
+    checked, refusals, errors, unchecked = [], list[str](), list[StepError](), dict[str, BackupStatus]()
+    for name, resource in by_name.items():
         try:
             checked.append(log_findings(examine(kube, name, backups)))
-        except Refused as error:  # A certificate that cannot be verified must not hide the other clusters' findings.
+        except StepError as error:  # One cluster's missing Secret or bad certificate must not hide the other clusters.
             log("warning-given", message=f"{name} was not checked: {error}")
-            refusals.append(str(error))
-    outputs = write_reports(checked, CRITICAL, False, missing)
+            unchecked[name] = backup_status(resource, backups, read_backup_limit(kube))
+            if isinstance(error, Refused):
+                refusals.append(str(error))
+            else:
+                errors.append(error)
+    outputs = write_reports(checked, NEVER if errors else CRITICAL, False, missing, unchecked, listed_at)
+    if errors:
+        errors[0].outputs = outputs
+        raise errors[0]
     if refusals:
         raise Refused(" ".join(refusals), outputs)
     return outputs
@@ -125,7 +137,12 @@ def _log_finding(cluster: str, finding: Finding) -> None:
 
 
 def write_reports(
-    examined: Sequence[CheckedCluster], fail_on: str, as_json: bool, missing: report.Missing = ()
+    examined: Sequence[CheckedCluster],
+    fail_on: str,
+    as_json: bool,
+    missing: report.Missing = (),
+    unchecked: Mapping[str, BackupStatus] | None = None,
+    listed_at: int | None = None,
 ) -> CheckClusterOutputs:
     """Write the reports and return the outputs.
 
@@ -133,6 +150,8 @@ def write_reports(
         fail_on: Lowest severity that makes the step fail, or "never".
         as_json: Whether to also print the JSON report.
         missing: Findings about declared clusters that could not be examined.
+        unchecked: The backup status of each cluster that exists but could not be checked, by name.
+        listed_at: Time at which the clusters were listed, as a Unix timestamp. The default is now.
 
     Raises:
         FoundCritical: There is a critical finding, and `fail_on` is not "never".
@@ -161,13 +180,15 @@ def write_reports(
         unknown=sum(len(cluster.of(UNKNOWN)) for cluster in examined),
         members_online=sum(cluster.inspection.facts.topology.online for cluster in examined),
         summary="; ".join(f"{name}: {finding.check}: {finding.seen}" for name, finding in problems)[:500]
-        or _healthy_summary(examined),
+        or _healthy_summary(examined, list(unchecked or ())),
         report=folder / JSON,
         page=folder / HTML,
         junit=folder / XML,
         prometheus=folder / PROMETHEUS,
         clusters=" ".join(f"{cluster.name}={cluster.health}" for cluster in examined),
         critical_findings=critical_findings(problems),
+        cluster_metrics=cluster_metrics(examined, missing, unchecked or {}),
+        checked_at=listed_at or int(checked_at.timestamp()),
     )
     error = failure(problems, fail_on)
     if error is not None:
@@ -195,5 +216,7 @@ def failure(problems: Sequence[tuple[str, Finding]], fail_on: str) -> StepError 
     return error_class(f"{label}: {'; '.join(lines)}.")
 
 
-def _healthy_summary(examined: Sequence[CheckedCluster]) -> str:
+def _healthy_summary(examined: Sequence[CheckedCluster], unchecked: Sequence[str] = ()) -> str:
+    if unchecked:
+        return f"not checked: {first(unchecked)}"
     return f"no problems found: {', '.join(cluster.name for cluster in examined)}" if examined else "no clusters"

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from steps.errors import StepError
+from steps.health.backup_limit import BACKUP_DUE_HOURS
 from steps.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, ENVIRONMENT_LABEL
 
@@ -16,11 +17,11 @@ if TYPE_CHECKING:
     from steps.dumps.catalog import Catalog
     from steps.kube.client import Object
 
-BACKUP_DUE = timedelta(hours=30)
-"""Backup age that indicates one missed nightly backup."""
+BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
+"""Backup age that indicates one missed nightly backup. It is the default of `BackupStatus.limit`."""
 
 BACKUP_OVERDUE = timedelta(hours=78)
-"""Backup age that indicates three missed nightly backups."""
+"""Backup age that indicates three missed nightly backups. It scales with `BackupStatus.limit`."""
 
 VERIFICATION_DUE = timedelta(days=15)
 """Verification age that indicates two missed weekly verifications."""
@@ -39,6 +40,8 @@ class BackupStatus:
         proven: Age of the newest verification with the verdict PASS, or None if there is none.
         omitted: Broken views that were left out of the newest usable backup.
         error: Reason why S3 could not be read, or empty.
+        limit: Age above which the newest backup is stale.
+        at: Time at which the ages were measured.
     """
 
     backups: bool
@@ -49,6 +52,8 @@ class BackupStatus:
     proven: timedelta | None = None
     error: str = ""
     omitted: tuple[str, ...] = ()
+    limit: timedelta = BACKUP_DUE
+    at: datetime = field(default_factory=lambda: datetime.now(UTC), compare=False)
 
 
 def read_backups(clusters: Sequence[Object]) -> Catalog | str:
@@ -76,7 +81,7 @@ def catalog_or_error() -> Catalog | str:
         return str(error)
 
 
-def backup_status(cluster: Object, catalog: Catalog | str) -> BackupStatus:
+def backup_status(cluster: Object, catalog: Catalog | str, limit: timedelta = BACKUP_DUE) -> BackupStatus:
     """Return the backup status of an InnoDBCluster, given the result of :func:`read_backups`."""
     meta = cluster["metadata"]
     labels = meta.get("labels") or {}
@@ -85,7 +90,7 @@ def backup_status(cluster: Object, catalog: Catalog | str) -> BackupStatus:
     age = now - datetime.fromisoformat(created) if created else timedelta(0)
     backups, production = labels.get(BACKUPS_LABEL) == "on", labels.get(ENVIRONMENT_LABEL) == "production"
     if isinstance(catalog, str):
-        return BackupStatus(backups, production, age, error=catalog)
+        return BackupStatus(backups, production, age, error=catalog, limit=limit, at=now)
     own_backups = catalog.latest(str(meta["name"]), str(meta["namespace"]))
     usable = next((backup for backup in own_backups if backup.verdict != "FAIL"), None)
     pass_times = [backup.verification.at for backup in own_backups if backup.verification and backup.verdict == "PASS"]
@@ -97,6 +102,8 @@ def backup_status(cluster: Object, catalog: Catalog | str) -> BackupStatus:
         name=usable.name if usable else "",
         proven=now - max(pass_times) if pass_times else None,
         omitted=usable.omitted if usable else (),
+        limit=limit,
+        at=now,
     )
 
 
@@ -138,12 +145,12 @@ def _judge_omitted_views(status: BackupStatus) -> list[Finding]:
 def _judge_age(status: BackupStatus) -> Finding:
     age = status.age if status.newest is None else status.newest
     summary = f"{status.name}, {_format_age(age)} old" if status.newest is not None else "no finished backup"
-    if age <= BACKUP_DUE:
+    if age <= status.limit:
         return Finding("backups", OK, summary if status.newest is not None else "none yet: the cluster is new")
     return Finding(
         "backups",
-        CRITICAL if age > BACKUP_OVERDUE else WARNING,
-        f"no finished backup in the last {_format_age(BACKUP_DUE)}: {summary}",
+        CRITICAL if age > status.limit * (BACKUP_OVERDUE / BACKUP_DUE) else WARNING,
+        f"no finished backup in the last {_format_age(status.limit)}: {summary}",
         f"data written in the last {_format_age(age)} can be lost",
         "run `tiphys submit backup`, and use `tiphys runs` to find out why the nightly backup failed",
     )
