@@ -1,21 +1,51 @@
-"""The WorkflowTemplate that the `check-all-clusters` CronWorkflow runs."""
+"""The WorkflowTemplate that the `check-all-clusters` CronWorkflow runs.
+
+One pod checks all clusters. Argo emits one series per metric and node, so the exit handler then loops over the clusters
+with a suspend template of zero duration, which needs no pod. An exit handler also runs after the check has failed, and
+leaves the run's phase and message unchanged.
+"""
 
 from __future__ import annotations
 
-from hera.workflows import WorkflowTemplate
+from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
+from hera.workflows.models import Template
 
+from steps.check_cluster.cluster_metrics import KEYS
 from steps.check_cluster.step import check_all_clusters
+from workflows import metrics
 from workflows.pack import container
 from workflows.scheduled import schedule_template
+
+_CLUSTERS = metrics.output("cluster-metrics")
+
+
+class _SuspendWithMetrics(Suspend):
+    """A suspend template that keeps its metrics, which Hera 7 accepts but does not render."""
+
+    def _build_template(self) -> Template:
+        return super()._build_template().model_copy(update={"metrics": self._build_metrics()})
 
 
 def build() -> WorkflowTemplate:
     with schedule_template(
-        "check-all-clusters-once",
+        metrics.HOURLY_CHECK,
         check_all_clusters,
         title="Check all clusters once",
         summary="Checks every cluster and fails on critical findings.",
         service_account="tiphys-runbooks",
     ) as template:
         container(check_all_clusters, timeout="10m", s3=True, s3_needed=False)
+        values = {key: f"{{{{item.{key}}}}}" for key in KEYS}
+        values["checked-at"] = f"{{{{={metrics.output('checked-at')}}}}}"
+        record = _SuspendWithMetrics(
+            name="record-metrics",
+            duration="0",
+            inputs=[Parameter(name=key) for key in values],
+            metrics=metrics.of_checked_cluster(),
+        )
+        with Steps(name="report-metrics", metrics=metrics.of_hourly_check()) as handler:
+            # The output is absent if the pod never ran, and empty if the step crashed.
+            clusters = f"{{{{={_CLUSTERS} == '' ? '[]' : {_CLUSTERS}}}}}"
+            Step(name=record.name, template=record.name, arguments=values, with_param=clusters)
+        template.on_exit = handler.name
     return template

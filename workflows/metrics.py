@@ -1,8 +1,9 @@
 """Prometheus metrics that Argo's controller emits after each run. The templates, dashboard and docs share this table.
 
-All metrics are defined on the workflow, not on a step, because a retried step would count twice and a stopped run gets
-its report from the exit handler. Argo substitutes variables before it evaluates `when`, and records a MetricsError for
-each missing one. Outputs are therefore read with expressions that tolerate missing values.
+Metrics are defined on the workflow, not on a step, because a retried step would count twice and a stopped run gets its
+report from the exit handler. Argo substitutes variables before it evaluates `when`, and records a MetricsError for each
+missing one. Outputs are therefore read with expressions that tolerate missing values. The hourly check is an exception:
+it needs one series per cluster, so the steps of its exit handler emit the gauges.
 """
 
 from __future__ import annotations
@@ -13,11 +14,13 @@ from dataclasses import dataclass, field
 from hera.workflows import Counter, Gauge
 from hera.workflows.models import MetricLabel
 
+from workflows.released_help import RELEASED_HELP
+
 PREFIX = "argo_workflows_"
 """Prefix that Argo adds to every metric name."""
 
 
-def _result(name: str) -> str:
+def output(name: str) -> str:
     """Return an expression that evaluates to a workflow output, or to an empty string if the output is missing."""
     return f"(workflow.outputs?.parameters?.['{name}'] ?? '')"
 
@@ -27,12 +30,21 @@ def _at_end(expression: str) -> str:
     return f"{{{{=status == '' ? '' : {expression}}}}}"
 
 
-VERDICT = _result("verdict")
+VERDICT = output("verdict")
 NOW = "string(now().Unix())"
 DRILLS = ("failover-drill", "node-drain-drill")
 JUDGED = (*DRILLS, "game-day", "verify-backup")
 MEASURED = (*DRILLS, "rolling-restart", "switch-primary", "upgrade-cluster")
 BINLOG_SCHEDULE = "schedule-binlogs"
+HOURLY_CHECK = "check-all-clusters-once"
+CHECKS = ("check-cluster", HOURLY_CHECK)
+
+_STARTED_BY = {
+    "reap-once": "reap",
+    "start-for-clusters": "{{workflow.parameters.template}}",
+    "start-game-days": "game-day",
+}
+"""The `runbook` label of each schedule's template."""
 
 _FAULTS = {"failover-drill": "{{workflow.parameters.fault}}", "node-drain-drill": "drain-node"}
 _LABELS = {
@@ -49,7 +61,7 @@ class Metric:
 
     Attributes:
         name: Name without `PREFIX`.
-        help: Help text. Prometheus allows only one per metric name.
+        help: Description for the docs, and the help text of a metric that is not in `RELEASED_HELP`.
         value: Argo (expr) expression, evaluated when the run ends. It yields a number as a string, or "".
         when: Expression that decides whether the metric is emitted.
         runbooks: Template names. If empty, all templates with a `cluster` parameter emit the metric.
@@ -57,6 +69,7 @@ class Metric:
         fixed: Labels with constant values.
         counts: True for a counter, False for a gauge that holds the latest run's value.
         per_cluster: Whether the metric has the cluster label. If not, it covers the whole namespace.
+        key: Key in an entry of the output `cluster-metrics` from which the hourly check takes the value.
     """
 
     name: str
@@ -68,10 +81,15 @@ class Metric:
     fixed: Mapping[str, str] = field(default_factory=dict)
     counts: bool = False
     per_cluster: bool = True
+    key: str = ""
 
     @property
     def all_labels(self) -> tuple[str, ...]:
         return ("cluster_namespace", *(["cluster"] if self.per_cluster else []), *self.labels, *self.fixed)
+
+    @property
+    def emitted_help(self) -> str:
+        return RELEASED_HELP.get(self.name, self.help)
 
     @property
     def seen_as(self) -> str:
@@ -81,10 +99,22 @@ class Metric:
 
 def _result_gauge(name: str, help: str, result: str, *runbooks: str, **more: object) -> Metric:
     """Return a gauge for a workflow output. It is emitted only if the run has that output."""
-    value = _result(result)
+    value = output(result)
     return Metric(name, help, value, f"{value} != ''", runbooks, **more)  # type: ignore[arg-type]
 
 
+def _health_gauge(name: str, help: str, key: str, **more: object) -> Metric:
+    """Return a gauge whose value is both an output of check-cluster and a key in `cluster-metrics`."""
+    return _result_gauge(name, help, key, *CHECKS, key=key, **more)
+
+
+def _cluster_gauge(name: str, help: str, key: str) -> Metric:
+    """Return a gauge whose value is only in `cluster-metrics`."""
+    value = f"{_CLUSTERS} == '' ? '' : fromJSON({_CLUSTERS})[0]['{key}']"
+    return Metric(name, help, value, f"{_CLUSTERS} != ''", CHECKS, key=key)
+
+
+_CLUSTERS = output("cluster-metrics")
 _RUN_LABELS = ("runbook", "fault")
 _DOWNTIME = "Longest time without an acknowledged write in the last run that measured it, in seconds."
 _LOST = "Number of acknowledged writes that were lost in the last run that checked for them."
@@ -94,12 +124,12 @@ _BYTES = "Size of the last full backup in the bucket, in bytes."
 _SECONDS = "Duration of the last full backup, in seconds."
 
 _IS_UNFILTERED = "workflow.parameters.include == '' && workflow.parameters.exclude == ''"
-_START_TIME = f"{_result('seconds')} == '' ? '' : string(now().Unix() - int(float({_result('seconds')})))"
+_START_TIME = f"{output('seconds')} == '' ? '' : string(now().Unix() - int(float({output('seconds')})))"
 
 
 def _backup(name: str, help: str, value: str) -> tuple[Metric, Metric]:
     """Return a full-backup metric that is emitted by both templates that can create a backup."""
-    has_backup = f"{_result('bytes')} != '' && {_result('seconds')} != ''"
+    has_backup = f"{output('bytes')} != '' && {output('seconds')} != ''"
     return (
         Metric(name, help, value, f"{has_backup} && {_IS_UNFILTERED}", ("backup",)),
         Metric(name, help, value, has_backup, ("upgrade-cluster",)),
@@ -108,6 +138,20 @@ def _backup(name: str, help: str, value: str) -> tuple[Metric, Metric]:
 
 METRICS = (
     Metric("tiphys_runs_total", "Number of completed runs.", "'1'", labels=("runbook", "phase"), counts=True),
+    Metric(
+        "tiphys_run_timestamp_seconds",
+        "End of the last run with this phase, as a Unix timestamp.",
+        NOW,
+        labels=("runbook", "phase"),
+    ),
+    Metric(
+        "tiphys_schedule_timestamp_seconds",
+        "End of the schedule's last run with this phase, as a Unix timestamp.",
+        NOW,
+        runbooks=tuple(_STARTED_BY),
+        labels=("runbook", "phase"),
+        per_cluster=False,
+    ),
     Metric(
         "tiphys_verdicts_total",
         "Number of runs by verdict: PASS, FAIL, INVALID or ABORTED.",
@@ -129,8 +173,8 @@ METRICS = (
     Metric(
         "tiphys_write_downtime_seconds",
         _DOWNTIME,
-        _result("write-downtime-seconds"),
-        f"{VERDICT} in ['PASS', 'FAIL'] && {_result('write-downtime-seconds')} != ''",
+        output("write-downtime-seconds"),
+        f"{VERDICT} in ['PASS', 'FAIL'] && {output('write-downtime-seconds')} != ''",
         DRILLS,
         _RUN_LABELS,
     ),
@@ -150,8 +194,8 @@ METRICS = (
         "game-day",
     ),
     *_backup("tiphys_backup_timestamp_seconds", _STARTED, _START_TIME),
-    *_backup("tiphys_backup_bytes", _BYTES, _result("bytes")),
-    *_backup("tiphys_backup_duration_seconds", _SECONDS, _result("seconds")),
+    *_backup("tiphys_backup_bytes", _BYTES, output("bytes")),
+    *_backup("tiphys_backup_duration_seconds", _SECONDS, output("seconds")),
     Metric(
         "tiphys_backup_verified_timestamp_seconds",
         "Time of the last successful full verification of a backup, as a Unix timestamp.",
@@ -171,21 +215,50 @@ METRICS = (
         "rpo-seconds",
         "verify-backup",
     ),
-    _result_gauge(
+    _health_gauge(
         "tiphys_cluster_health",
         "Worst severity in the last check-cluster run: 0 ok, 1 warning, 2 critical.",
         "health-level",
-        "check-cluster",
     ),
     *(
-        _result_gauge("tiphys_cluster_findings", _FINDINGS, result, "check-cluster", fixed={"severity": severity})
+        _health_gauge("tiphys_cluster_findings", _FINDINGS, result, fixed={"severity": severity})
         for severity, result in (("critical", "critical"), ("warning", "warnings"), ("unknown", "unknown"))
     ),
-    _result_gauge(
+    _health_gauge(
         "tiphys_cluster_members_online",
         "Number of ONLINE members in the last check-cluster run.",
         "members-online",
-        "check-cluster",
+    ),
+    _cluster_gauge("tiphys_cluster_checked", "1 if the last check examined the cluster, 0 if it could not.", "checked"),
+    _cluster_gauge(
+        "tiphys_cluster_backup_timestamp_seconds",
+        "Start of the newest usable backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown.",
+        "backup-timestamp",
+    ),
+    _cluster_gauge(
+        "tiphys_cluster_backup_max_age_seconds",
+        "Age at which the newest backup is stale, in seconds. 0 if the cluster has no scheduled backups.",
+        "backup-max-age",
+    ),
+    _cluster_gauge(
+        "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
+    ),
+    # check-cluster emits its end, so that it never sets a time before that of an hourly check which overlapped it.
+    Metric(
+        "tiphys_cluster_seen_timestamp_seconds",
+        "Time at which a check last found the cluster or its declaration, as a Unix timestamp.",
+        NOW,
+        f"{_CLUSTERS} != ''",
+        CHECKS,
+        key="checked-at",
+    ),
+    Metric(
+        "tiphys_check_timestamp_seconds",
+        "Start of the last hourly check that reported its results, as a Unix timestamp.",
+        output("checked-at"),
+        f"status == 'Succeeded' && {output('checked-at')} != ''",
+        (HOURLY_CHECK,),
+        per_cluster=False,
     ),
     # An archiver's run never ends, so schedule-binlogs emits its metrics.
     *(
@@ -217,15 +290,41 @@ def of(runbook: str) -> list[Counter | Gauge]:
 
 
 def of_schedule(name: str) -> list[Counter | Gauge]:
-    """Return the namespace-wide metrics of a CronWorkflow."""
-    return [_to_hera(each, name) for each in METRICS if name in each.runbooks]
+    """Return the namespace-wide metrics of a schedule. The hourly check has its own in its exit handler."""
+    return [_to_hera(each, name) for each in METRICS if name in each.runbooks and name != HOURLY_CHECK]
+
+
+def of_checked_cluster() -> list[Gauge]:
+    """Return the gauges of the template that the hourly check runs for each cluster. Its inputs hold the values."""
+    known = {**_LABELS, "cluster": "{{inputs.parameters.cluster}}"}
+    return [
+        Gauge(
+            name=each.name,
+            help=each.emitted_help,
+            labels=[MetricLabel(key=key, value={**known, **each.fixed}[key]) for key in each.all_labels],
+            # The values that check-cluster also has as outputs are known only if the cluster was examined.
+            when="{{inputs.parameters.checked}} == 1" if each.value == output(each.key) else None,
+            realtime=False,
+            value=f"{{{{inputs.parameters.{each.key}}}}}",
+        )
+        for each in METRICS
+        if each.key
+    ]
+
+
+def of_hourly_check() -> list[Counter | Gauge]:
+    """Return the metrics of the hourly check's exit handler, which Argo emits after those of every cluster."""
+    return [_to_hera(each, HOURLY_CHECK) for each in METRICS if each.runbooks == (HOURLY_CHECK,)]
 
 
 def _to_hera(metric: Metric, runbook: str) -> Counter | Gauge:
-    known = {**_LABELS, "runbook": runbook, "fault": _FAULTS.get(runbook, "none"), **metric.fixed}
+    known = {**_LABELS, "runbook": _STARTED_BY.get(runbook, runbook), "fault": _FAULTS.get(runbook, "none")}
+    known |= metric.fixed
     labels = [MetricLabel(key=key, value=known[key]) for key in metric.all_labels]
     when = None if metric.when == "true" else f"{{{{=status != '' && {metric.when}}}}}"
     if metric.counts:
-        return Counter(name=metric.name, help=metric.help, labels=labels, when=when, value=metric.value.strip("'"))
+        return Counter(
+            name=metric.name, help=metric.emitted_help, labels=labels, when=when, value=metric.value.strip("'")
+        )
     value = _at_end(metric.value)
-    return Gauge(name=metric.name, help=metric.help, labels=labels, when=when, realtime=False, value=value)
+    return Gauge(name=metric.name, help=metric.emitted_help, labels=labels, when=when, realtime=False, value=value)

@@ -1,0 +1,78 @@
+"""The rendered hourly check passes each cluster's values to a node that emits metrics, and starts only one pod."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+from engine_simulation import End, Play, World
+
+from steps.check_cluster.cluster_metrics import cluster_metrics
+from steps.health.finding import CRITICAL, Finding
+from tiphys.local.engine.supported import check
+from tiphys.runs.nodes import outputs_of, rows
+
+WORKFLOWS = Path(__file__).parents[2] / "manifests" / "base" / "workflows"
+TEMPLATE = (WORKFLOWS / "check-all-clusters-once.yaml").read_text()
+TWO = cluster_metrics([], [(name, Finding("declaration", CRITICAL, "missing")) for name in ("orders", "shop")], {})
+
+
+def run(end: End) -> Play:
+    workflow = {"spec": {"workflowTemplateRef": {"name": "check-all-clusters-once"}}}
+    return Play(World(TEMPLATE), workflow, lambda *_: end).go()
+
+
+def recorded(play: Play) -> list[dict[str, str]]:
+    nodes = [node for node in play.status["nodes"].values() if node["type"] == "Suspend"]
+    assert all(node["phase"] == "Succeeded" for node in nodes)
+    return [{item["name"]: item["value"] for item in node["inputs"]["parameters"]} for node in nodes]
+
+
+@pytest.mark.parametrize(("code", "phase"), [(0, "Succeeded"), (31, "Failed")])
+def test_every_cluster_is_recorded_with_one_pod_whatever_the_result(code: int, phase: str) -> None:
+    play = run(End(code, {"cluster-metrics": TWO, "checked-at": "1798275600", "health": "critical"}))
+    assert (play.phase, [name for name in play.created if ".hooks." not in name]) == (phase, ["wf(0)"])
+    assert recorded(play) == [{**entry, "checked-at": "1798275600"} for entry in json.loads(TWO)]
+    assert outputs_of(play.workflow)["health"] == "critical"
+    check_row, handler_row = (row for row in rows(play.workflow) if "hooks" not in row.name)
+    assert ("exit code 31" in check_row.message) == bool(code)
+    assert (handler_row.name, handler_row.phase) == ("onExit", "Succeeded")
+
+
+@pytest.mark.parametrize(
+    ("end", "phase"), [(End(0, {"cluster-metrics": "[]", "checked-at": "1"}), "Succeeded"), (End(1), "Failed")]
+)
+def test_nothing_is_recorded_without_clusters_or_after_a_crash(end: End, phase: str) -> None:
+    play = run(end)
+    assert (play.phase, recorded(play), rows(play.workflow)[-1].phase) == (phase, [], "Succeeded")
+
+
+def test_loop_over_a_value_that_is_not_a_list_fails_the_run() -> None:
+    play = run(End(0, {"cluster-metrics": "{}"}))
+    assert play.phase == "Failed" and "withParam value could not be parsed as a JSON list" in play.status["message"]
+
+
+def test_local_engine_rejects_a_loop_with_a_condition() -> None:
+    template = yaml.safe_load(TEMPLATE)
+    (handler,) = (item for item in template["spec"]["templates"] if item["name"] == template["spec"]["onExit"])
+    handler["steps"][0][0]["when"] = "true"
+    assert "together with withParam" in "".join(check(template))
+
+
+def test_hourly_check_emits_the_series_of_check_cluster_from_its_inputs() -> None:
+    (record,) = (item for item in yaml.safe_load(TEMPLATE)["spec"]["templates"] if "suspend" in item)
+    single = yaml.safe_load((WORKFLOWS / "check-cluster.yaml").read_text())["spec"]
+
+    def series(part: dict) -> list[tuple[str, str, list[str]]]:
+        metrics = [each for each in part["metrics"]["prometheus"] if each["name"].startswith("tiphys_cluster_")]
+        labels = [[re.sub("inputs|workflow", "", label["value"]) for label in each["labels"]] for each in metrics]
+        return [(each["name"], each["help"], values) for each, values in zip(metrics, labels, strict=True)]
+
+    assert series(record) == series(single) != []
+    used = set(re.findall(r"inputs\.parameters\.([\w-]+)", json.dumps(record["metrics"])))
+    assert used == {item["name"] for item in record["inputs"]["parameters"]}
+    conditional = {each["name"] for each in record["metrics"]["prometheus"] if "when" in each}
+    assert conditional == {"tiphys_cluster_health", "tiphys_cluster_findings", "tiphys_cluster_members_online"}

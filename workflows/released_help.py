@@ -1,0 +1,42 @@
+"""The help texts with which metrics were released. The templates must keep emitting exactly these.
+
+Argo's controller remembers the first help text of each metric until it restarts, and rejects the metric from any run
+that has a different one (`matchExistingMetric` in workflow/metrics/metrics_custom.go). A reworded text would freeze the
+metric after an upgrade, and in every namespace that shares a controller with another version.
+"""
+
+from __future__ import annotations
+
+RELEASED_HELP = {
+    "tiphys_backup_bytes": "Bytes of the last full backup in the bucket.",
+    "tiphys_backup_duration_seconds": "Seconds that the last full backup took.",
+    "tiphys_backup_rpo_seconds": (
+        "Seconds of writes that a recovery would have lost at the last verification, with the binlog archive if any."
+    ),
+    "tiphys_backup_rto_seconds": (
+        "Seconds from asking for a cluster to usable data, in the last verification that came so far."
+    ),
+    "tiphys_backup_timestamp_seconds": "When the last full backup that succeeded was begun, in seconds since 1970.",
+    "tiphys_backup_verified_timestamp_seconds": (
+        "When a backup was last restored and found whole, in seconds since 1970."
+    ),
+    "tiphys_binlog_archives_without_backup": "Binlog archives that continue no good backup.",
+    "tiphys_binlog_gaps": "Gaps in binlog archives with no backup after them.",
+    "tiphys_binlog_lag_seconds": "Largest lag among the namespace's binlog archives, in seconds.",
+    "tiphys_binlog_schedule_timestamp_seconds": "When schedule-binlogs last succeeded, in seconds since 1970.",
+    "tiphys_binlog_stale_archives": "Binlog archives that are missing, unreadable, or two minutes overdue.",
+    "tiphys_cluster_findings": "Findings of the last check-cluster, by severity.",
+    "tiphys_cluster_health": "Worst finding of the last check-cluster: 0 ok, 1 warning, 2 critical.",
+    "tiphys_cluster_members_online": "Members that were ONLINE at the last check-cluster.",
+    "tiphys_game_day_regressions": (
+        "Drills of the last game day in which writes stopped for clearly longer than before."
+    ),
+    "tiphys_game_day_score": "Score of the last game day, 0 to 100.",
+    "tiphys_lost_writes": "Acknowledged writes that were missing after the last run that told it.",
+    "tiphys_runs_total": "Runs that came to an end.",
+    "tiphys_verdict_timestamp_seconds": "When a run last came to this verdict, in seconds since 1970.",
+    "tiphys_verdicts_total": "Verdicts that runs came to: PASS, FAIL, INVALID or ABORTED.",
+    "tiphys_write_downtime_seconds": (
+        "Longest time without an acknowledged write in the last run that told it, in seconds."
+    ),
+}
