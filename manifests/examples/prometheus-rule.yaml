@@ -12,8 +12,19 @@ spec:
         - alert: TiphysBackupTooOld
           annotations:
             description: Check the recent `backup` runs and `tiphys backups list`, then create a backup with `tiphys submit backup`.
-            summary: The last full backup of {{ $labels.cluster }} started {{ $value | humanizeDuration }} ago.
-          expr: time() - max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[30d])) > 93600
+            summary: The newest usable backup of {{ $labels.cluster }} started {{ $value | humanizeDuration }} ago.
+          expr: ((time() - ((max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d])) and max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d]) + last_over_time(argo_workflows_tiphys_backup_duration_seconds[1d])) > max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]))) or max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_timestamp_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > 0 or (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[30d])) unless max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_timestamp_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d])
+            and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) == 0))) > (max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_max_age_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_max_age_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > 0) or (time() - max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[30d])) > 108000 unless max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])) unless on (cluster_namespace) max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[1d])))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]))
+            < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          for: "10m"
+          labels:
+            severity: critical
+        - alert: TiphysNeverBackedUp
+          annotations:
+            description: Create a backup with `tiphys submit backup`, and check the recent `nightly-backup` and `backup` runs.
+            summary: '{{ $labels.cluster }} was created {{ $value | humanizeDuration }} ago and has no usable backup.'
+          expr: (time() - max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_created_timestamp_seconds or (last_over_time(argo_workflows_tiphys_cluster_created_timestamp_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > (max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_max_age_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_max_age_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > 0) and max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_timestamp_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) == 0 unless (max by (cluster_namespace,
+            cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d])) and max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d]) + last_over_time(argo_workflows_tiphys_backup_duration_seconds[1d])) > max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "10m"
           labels:
             severity: critical
@@ -21,7 +32,7 @@ spec:
           annotations:
             description: Read the run's report.html. Then create a new backup and verify it.
             summary: The last conclusive backup verification for {{ $labels.cluster }} has the verdict FAIL.
-          expr: max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="FAIL"}[30d])) unless (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="PASS"}[30d])) > max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="FAIL"}[30d])))
+          expr: (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="FAIL"}[30d])) unless (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="PASS"}[30d])) > max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="FAIL"}[30d])))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "0m"
           labels:
             severity: critical
@@ -29,7 +40,7 @@ spec:
           annotations:
             description: Check the recent `verify-backup` runs for this cluster.
             summary: No backup of {{ $labels.cluster }} has passed a full verification for {{ $value | humanizeDuration }}.
-          expr: time() - max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_verified_timestamp_seconds[30d])) > 691200
+          expr: (time() - max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_verified_timestamp_seconds[30d])) > 691200) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "1h"
           labels:
             severity: warning
@@ -37,7 +48,7 @@ spec:
           annotations:
             description: Read the run's report, which lists the missing rows and the affected members.
             summary: '{{ $labels.runbook }} ({{ $labels.fault }}) on {{ $labels.cluster }} lost {{ $value }} acknowledged writes.'
-          expr: max by (cluster_namespace, cluster, runbook, fault) (argo_workflows_tiphys_lost_writes) > 0
+          expr: (max by (cluster_namespace, cluster, runbook, fault) (argo_workflows_tiphys_lost_writes) > 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "0m"
           labels:
             severity: critical
@@ -45,10 +56,50 @@ spec:
           annotations:
             description: Read the run's report. Each finding explains the problem and how to fix it.
             summary: check-cluster has {{ $value }} critical findings on {{ $labels.cluster }}.
-          expr: max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_findings{severity="critical"}) > 0
+          expr: (max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_findings{severity="critical"} or (last_over_time(argo_workflows_tiphys_cluster_findings{severity="critical"}[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "0m"
           labels:
             severity: critical
+        - alert: TiphysClusterNotChecked
+          annotations:
+            description: Run `check-cluster` on this cluster to see the cause.
+            summary: The hourly check cannot examine {{ $labels.cluster }}, so its health is unknown.
+          expr: (max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_checked or (last_over_time(argo_workflows_tiphys_cluster_checked[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) == 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          for: "90m"
+          labels:
+            severity: warning
+        - alert: TiphysCheckNotReporting
+          annotations:
+            description: Read the log of the last check-all-clusters run, and check that the schedule is not suspended.
+            summary: The hourly check in {{ $labels.cluster_namespace }} is not reporting, so the health metrics are stale.
+          expr: time() - max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])) > 3600 or ((max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds[30d]))) unless max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          for: "90m"
+          labels:
+            severity: warning
+        - alert: TiphysReapFailing
+          annotations:
+            description: Read the log of the last reap run, and check that the schedule is not suspended and Argo's controller is up.
+            summary: reap in {{ $labels.cluster_namespace }} is not succeeding, so interrupted runs are not undone.
+          expr: time() - max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds{runbook="reap", phase="Succeeded"}[30d])) > 600 or ((max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds[30d])) or max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d]))) unless max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds{runbook="reap", phase="Succeeded"}[30d])))
+          for: "10m"
+          labels:
+            severity: critical
+        - alert: TiphysRunFailed
+          annotations:
+            description: Find the run with `tiphys runs`, and read its log with `tiphys logs`.
+            summary: '{{ $labels.runbook }} on {{ $labels.cluster }} failed {{ $value | humanizeDuration }} ago.'
+          expr: time() - max by (cluster_namespace, cluster, runbook) (last_over_time(argo_workflows_tiphys_run_timestamp_seconds{phase!="Succeeded"}[1h])) < 3600
+          for: "0m"
+          labels:
+            severity: warning
+        - alert: TiphysScheduleFailed
+          annotations:
+            description: Find the schedule's run with `tiphys runs`. Its message names the clusters and the cause.
+            summary: The schedule of {{ $labels.runbook }} in {{ $labels.cluster_namespace }} failed.
+          expr: time() - max by (cluster_namespace, runbook) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds{phase!="Succeeded", runbook!="reap"}[1h])) < 3600
+          for: "0m"
+          labels:
+            severity: warning
         - alert: TiphysBinlogArchiveStale
           annotations:
             description: Run `check-cluster` to find the cause, and read the log of `archive-binlogs`.

@@ -5,13 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from tiphys.monitoring.queries import by_namespace, latest, most, schedule_age, series
+from steps.health.backup_limit import BACKUP_DUE_HOURS
+from tiphys.monitoring.checks import existing, last_check, missing_backups, reported, stale_backups
+from tiphys.monitoring.queries import KEPT, by_namespace, latest, most, schedule_age, series
 
 PAGE = "../examples/prometheus-rule.yaml"
 """Path of the rule file, relative to the rendered base folder."""
 
 _HOUR = 3600
 _CRITICAL = '="critical"'
+_FAILED = '!="Succeeded"'
+_SCHEDULES = "tiphys_schedule_timestamp_seconds"
 _VERIFIED = "tiphys_verdict_timestamp_seconds"
 
 
@@ -41,19 +45,45 @@ def _verdict(verdict: str) -> str:
     return latest(series(_VERIFIED, runbook='="verify-backup"', verdict=f'="{verdict}"'))
 
 
+def _schedules(**matchers: str) -> str:
+    return by_namespace(f"last_over_time({series(_SCHEDULES, **matchers)}[{KEPT}])")
+
+
+def _overdue(last: str, seconds: int, installed: str) -> str:
+    """Return a query for the namespaces in which `last` is older than `seconds`, or is absent although `installed`."""
+    return f"time() - {last} > {seconds} or (({installed}) unless {last})"
+
+
+def _failed_recently(name: str, by: str, **matchers: str) -> str:
+    """Return a query for the failures of the last hour.
+
+    It uses a timestamp, because `increase` misses a counter's first value, also after a controller restart.
+    """
+    return f"time() - max by ({by}) (last_over_time({series(name, phase=_FAILED, **matchers)}[1h])) < {_HOUR}"
+
+
 ALERTS = (
     Alert(
         "TiphysBackupTooOld",
-        f"time() - {latest(series('tiphys_backup_timestamp_seconds'))} > {26 * _HOUR}",
+        stale_backups(),
         "critical",
         "10m",
-        "The last full backup started more than 26 hours ago.",
-        "The last full backup of {{ $labels.cluster }} started {{ $value | humanizeDuration }} ago.",
+        f"The newest usable backup is older than the [age limit](#stale-backups), {BACKUP_DUE_HOURS} hours by default.",
+        "The newest usable backup of {{ $labels.cluster }} started {{ $value | humanizeDuration }} ago.",
         "Check the recent `backup` runs and `tiphys backups list`, then create a backup with `tiphys submit backup`.",
     ),
     Alert(
+        "TiphysNeverBackedUp",
+        missing_backups(),
+        "critical",
+        "10m",
+        "A cluster with scheduled backups is older than the age limit and has no usable backup.",
+        "{{ $labels.cluster }} was created {{ $value | humanizeDuration }} ago and has no usable backup.",
+        "Create a backup with `tiphys submit backup`, and check the recent `nightly-backup` and `backup` runs.",
+    ),
+    Alert(
         "TiphysVerificationFailed",
-        f"{_verdict('FAIL')} unless ({_verdict('PASS')} > {_verdict('FAIL')})",
+        existing(f"{_verdict('FAIL')} unless ({_verdict('PASS')} > {_verdict('FAIL')})"),
         "critical",
         "0m",
         "The last conclusive backup verification has the verdict FAIL.",
@@ -62,7 +92,7 @@ ALERTS = (
     ),
     Alert(
         "TiphysBackupNotVerified",
-        f"time() - {latest(series('tiphys_backup_verified_timestamp_seconds'))} > {8 * 24 * _HOUR}",
+        existing(f"time() - {latest(series('tiphys_backup_verified_timestamp_seconds'))} > {8 * 24 * _HOUR}"),
         "warning",
         "1h",
         "No backup has passed a full verification for more than eight days.",
@@ -71,7 +101,7 @@ ALERTS = (
     ),
     Alert(
         "TiphysLostWrites",
-        f"{most(series('tiphys_lost_writes'), 'runbook', 'fault')} > 0",
+        existing(f"{most(series('tiphys_lost_writes'), 'runbook', 'fault')} > 0"),
         "critical",
         "0m",
         "The last run of a runbook or fault lost acknowledged writes.",
@@ -80,12 +110,57 @@ ALERTS = (
     ),
     Alert(
         "TiphysClusterCritical",
-        f"{most(series('tiphys_cluster_findings', severity=_CRITICAL))} > 0",
+        existing(f"{reported(series('tiphys_cluster_findings', severity=_CRITICAL))} > 0"),
         "critical",
         "0m",
-        "The last check-cluster run has critical findings.",
+        "The last check of a cluster, hourly or manual, has critical findings.",
         "check-cluster has {{ $value }} critical findings on {{ $labels.cluster }}.",
         "Read the run's report. Each finding explains the problem and how to fix it.",
+    ),
+    Alert(
+        "TiphysClusterNotChecked",
+        existing(f"{reported(series('tiphys_cluster_checked'))} == 0"),
+        "warning",
+        "90m",
+        "Two hourly checks in a row could not examine a cluster, for example because its Secret is missing.",
+        "The hourly check cannot examine {{ $labels.cluster }}, so its health is unknown.",
+        "Run `check-cluster` on this cluster to see the cause.",
+    ),
+    Alert(
+        "TiphysCheckNotReporting",
+        _overdue(last_check(), _HOUR, _schedules()),
+        "warning",
+        "90m",
+        "`check-all-clusters` has reported no results for 150 minutes, or none at all for 90.",
+        "The hourly check in {{ $labels.cluster_namespace }} is not reporting, so the health metrics are stale.",
+        "Read the log of the last check-all-clusters run, and check that the schedule is not suspended.",
+    ),
+    Alert(
+        "TiphysReapFailing",
+        _overdue(_schedules(runbook='="reap"', phase='="Succeeded"'), 600, f"{_schedules()} or {last_check()}"),
+        "critical",
+        "10m",
+        "`reap` has not succeeded for 20 minutes, or not at all for 10, because it fails or does not run.",
+        "reap in {{ $labels.cluster_namespace }} is not succeeding, so interrupted runs are not undone.",
+        "Read the log of the last reap run, and check that the schedule is not suspended and Argo's controller is up.",
+    ),
+    Alert(
+        "TiphysRunFailed",
+        _failed_recently("tiphys_run_timestamp_seconds", "cluster_namespace, cluster, runbook"),
+        "warning",
+        "0m",
+        "A run on a cluster ended as Failed or Error in the last hour.",
+        "{{ $labels.runbook }} on {{ $labels.cluster }} failed {{ $value | humanizeDuration }} ago.",
+        "Find the run with `tiphys runs`, and read its log with `tiphys logs`.",
+    ),
+    Alert(
+        "TiphysScheduleFailed",
+        _failed_recently(_SCHEDULES, "cluster_namespace, runbook", runbook='!="reap"'),
+        "warning",
+        "0m",
+        "The schedule of backups, verifications, pruning or game days failed in the last hour.",
+        "The schedule of {{ $labels.runbook }} in {{ $labels.cluster_namespace }} failed.",
+        "Find the schedule's run with `tiphys runs`. Its message names the clusters and the cause.",
     ),
     Alert(
         "TiphysBinlogArchiveStale",

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from tiphys.monitoring.queries import added, by_namespace, latest, most, schedule_age, series
+from tiphys.monitoring.checks import backup_age, backup_limit, existing, last_check, reported
+from tiphys.monitoring.queries import KEPT, added, by_namespace, latest, most, schedule_age, series
 
 PAGE = "../grafana/tiphys.json"
 """Path of the dashboard file, relative to the rendered base folder."""
@@ -57,6 +58,14 @@ def _added(name: str, by: str, **matchers: str) -> str:
     return f"sum by ({by}) ({added(_series(name, **matchers), '$__range')})"
 
 
+def _checked(name: str, *labels: str) -> str:
+    return existing(reported(_series(name), *labels))
+
+
+_NAMESPACE = {"cluster_namespace": _SELECTED["cluster_namespace"]}
+_REAPED = series("tiphys_schedule_timestamp_seconds", **_NAMESPACE, runbook='="reap"', phase='="Succeeded"')
+_FAILURES = latest(_series("tiphys_run_timestamp_seconds", phase='!="Succeeded"'), "runbook")
+_NO_BACKUP = f"{reported(_series('tiphys_cluster_backup_timestamp_seconds'))} == 0"
 _VERDICTS = latest(_series("tiphys_verdict_timestamp_seconds"), *_RUN, "verdict")
 
 PANELS = (
@@ -89,18 +98,20 @@ PANELS = (
         [(_added("tiphys_verdicts_total", "runbook, fault, verdict"), "{{runbook}} {{fault}} {{verdict}}")],
     ),
     Panel(
-        "Age of the last full backup",
+        "Age of the newest usable backup",
         "timeseries",
-        [(_since("tiphys_backup_timestamp_seconds"), "{{cluster}}")],
+        [
+            (existing(backup_age(**_SELECTED)), "{{cluster}}"),
+            (by_namespace(existing(backup_limit(**_SELECTED))), "{{cluster_namespace}} limit"),
+        ],
         "s",
         about="The period of writes that would be lost if only the backup survived (RPO).",
-        limit=26 * 3600,
         steps=False,
     ),
     Panel(
         "Age of the last backup verification",
         "timeseries",
-        [(_since("tiphys_backup_verified_timestamp_seconds"), "{{cluster}}")],
+        [(existing(_since("tiphys_backup_verified_timestamp_seconds")), "{{cluster}}")],
         "s",
         about="Time since a backup last passed a full verification.",
         limit=8 * 24 * 3600,
@@ -172,20 +183,53 @@ PANELS = (
         width=8,
     ),
     Panel(
-        "Findings of check-cluster",
+        "Findings of the checks",
         "timeseries",
-        [(most(_series("tiphys_cluster_findings"), "severity"), "{{cluster}} {{severity}}")],
+        [(_checked("tiphys_cluster_findings", "severity"), "{{cluster}} {{severity}}")],
         width=8,
     ),
     Panel(
         "Health and members",
         "timeseries",
         [
-            (most(_series("tiphys_cluster_health")), "{{cluster}} health (2 is critical)"),
-            (most(_series("tiphys_cluster_members_online")), "{{cluster}} members ONLINE"),
+            (_checked("tiphys_cluster_health"), "{{cluster}} health (2 is critical)"),
+            (_checked("tiphys_cluster_members_online"), "{{cluster}} members ONLINE"),
         ],
         width=8,
-        about="Health in the last check-cluster run: 0 ok, 1 warning, 2 critical.",
+        about="Health in the last check, hourly or manual: 0 ok, 1 warning, 2 critical.",
+    ),
+    Panel(
+        "Clusters without a backup or a check",
+        "timeseries",
+        [
+            (f"({_checked('tiphys_cluster_checked')}) + 1 == 1", "{{cluster}} could not be checked"),
+            (
+                f"({_checked('tiphys_cluster_created_timestamp_seconds')}) * 0 + 1 and {_NO_BACKUP}",
+                "{{cluster}} no backup",
+            ),
+        ],
+        width=8,
+        about="Clusters that the last check could not examine, and those with scheduled backups but no usable backup.",
+    ),
+    Panel(
+        "Time since the last check and reap",
+        "timeseries",
+        [
+            (f"time() - {last_check(**_NAMESPACE)}", "{{cluster_namespace}} hourly check"),
+            (f"time() - {by_namespace(f'last_over_time({_REAPED}[{KEPT}])')}", "{{cluster_namespace}} reap"),
+        ],
+        "s",
+        8,
+        "The check reports every hour, and reap succeeds every five minutes.",
+        steps=False,
+    ),
+    Panel(
+        "Last failed runs",
+        "table",
+        [(f"1000 * {_FAILURES}", "")],
+        "dateTimeFromNow",
+        8,
+        "The time of the last failure of each runbook on each cluster.",
     ),
 )
 
@@ -224,7 +268,9 @@ def _source() -> dict[str, Any]:
 
 
 def _choice(name: str, label: str) -> dict[str, Any]:
-    query = f"label_values({series('tiphys_runs_total')}, {label})"
+    # A cluster that is only checked hourly has no runs of its own.
+    names = "|".join(map(series, ("tiphys_runs_total", "tiphys_cluster_seen_timestamp_seconds")))
+    query = f'label_values({{__name__=~"{names}"}}, {label})'
     return {
         "name": name,
         "label": name.capitalize(),

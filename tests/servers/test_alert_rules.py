@@ -1,0 +1,287 @@
+"""Real promtool evaluates every alerting rule on simulated histories of Argo's controller.
+
+Each history has its own namespace, which names the case in promtool's output. It lists all alerts that must fire at
+its end, so every history also tests that the other rules do not fire.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+
+import pytest
+from promtool_help import DAY, END, HOUR, MINUTE, Controller, Promtool, promtool, rendered_rules
+
+from steps.check_cluster.cluster_metrics import cluster_metrics
+from steps.health.backup_status import backup_status, judge_backups
+from tiphys.monitoring.dashboard import PANELS
+from workflows.metrics import METRICS
+
+__all__ = ["promtool"]
+
+LIMIT = 2 * HOUR
+HOURS = range(0, END + 1, HOUR)
+VERIFY = {"runbook": "verify-backup", "fault": "none"}
+CRASH = {"runbook": "failover-drill", "fault": "crash"}
+SCHEDULED = {"backup-max-age": LIMIT, "created": END - 3 * DAY}
+
+
+class History(Controller):
+    def __init__(self, namespace: str) -> None:
+        super().__init__(namespace)
+        self.firing: list[tuple[str, str, dict[str, str]]] = []
+
+    def fires(self, alert: str, summary: str, **labels: str) -> History:
+        self.firing.append((f"Tiphys{alert}", summary.replace("NS", self.namespace), labels))
+        return self
+
+    def check(self, at: int, cluster: str = "shop", **values: float) -> History:
+        """Set the gauges of one cluster from the keys of the output cluster-metrics, as either check does."""
+        values = {"checked": 1, "backup-timestamp": -1, "checked-at": at, **values}
+        for metric in METRICS:
+            if metric.key:
+                name = metric.name.removeprefix("tiphys_")
+                self.set(at, name, values.get(metric.key, 0), cluster=cluster, **metric.fixed)
+        return self
+
+    def hourly(self, times=HOURS, cluster: str | None = "shop", **values: float) -> History:
+        for at in times:
+            self.set(at, "check_timestamp_seconds", at)
+            if cluster:
+                self.check(at, cluster, **values)
+        return self
+
+    def reap(self, start: int = 0, end: int = END, phase: str = "Succeeded") -> History:
+        for at in range(start, end + 1, 5 * MINUTE):
+            self.set(at, "schedule_timestamp_seconds", at, runbook="reap", phase=phase)
+        return self
+
+    def kit(self, times=HOURS, **values: float) -> History:
+        return self.reap().hourly(times, **values)
+
+    def backup(self, start: int, seconds: int = MINUTE) -> History:
+        at = max(start + seconds, 0)
+        return self.set(at, "backup_timestamp_seconds", start).set(at, "backup_duration_seconds", seconds)
+
+    def run(self, at: int, phase: str) -> History:
+        return self.set(at, "run_timestamp_seconds", at, runbook="backup", phase=phase)
+
+    def verdict(self, at: int, verdict: str) -> History:
+        return self.set(at, "verdict_timestamp_seconds", at, **VERIFY, verdict=verdict)
+
+
+def in_bucket(start: int) -> dict[str, int]:
+    return {**SCHEDULED, "backup-timestamp": start}
+
+
+def too_old(history: History, age: str) -> History:
+    return history.fires("BackupTooOld", f"The newest usable backup of shop started {age} ago.", cluster="shop")
+
+
+def backups() -> Iterator[History]:
+    yield History("backup-fresh").kit(**in_bucket(END - LIMIT + MINUTE))
+    yield too_old(History("backup-stale").kit(**in_bucket(3 * HOUR)), "3h 0m 0s")
+    yield History("backup-longer-limit").kit(**in_bucket(HOUR) | {"backup-max-age": 8 * DAY}).backup(END - 3 * DAY)
+    yield History("backup-not-scheduled").kit().backup(END - 3 * DAY)
+    yield History("backup-after-check").kit(HOURS[:-1], **in_bucket(HOUR)).backup(END - 20 * MINUTE)
+    yield History("backup-during-check").kit(HOURS[:-1], **in_bucket(HOUR)).backup(END - 80 * MINUTE, HOUR)
+    yield too_old(History("backup-failed-verification").kit(**in_bucket(HOUR)).backup(END - 90 * MINUTE), "5h 0m 0s")
+    yield History("bucket-unreadable-fresh").kit(**in_bucket(-1)).backup(END - 90 * MINUTE)
+    yield too_old(History("bucket-unreadable-stale").kit(**in_bucket(-1)).backup(HOUR), "5h 0m 0s")
+    yield History("no-check-fresh").backup(END - 29 * HOUR)
+    yield too_old(History("no-check-stale").backup(END - 31 * HOUR), "1d 7h 0m 0s")
+    yield History("deleted-before-any-check").kit(cluster="other").backup(END - 3 * DAY)
+    restarted = History("backup-stale-restart").restart(END - 30 * MINUTE)
+    yield too_old(restarted.kit(HOURS[:-1], **in_bucket(HOUR)), "5h 0m 0s")
+    lowered = History("limit-lowered-restart").restart(3 * HOUR)
+    lowered.kit(HOURS[:3], **in_bucket(HOUR) | {"backup-max-age": DAY})
+    yield too_old(lowered.hourly(HOURS[3:], **in_bucket(HOUR)), "5h 0m 0s")
+
+    never = ("NeverBackedUp", "shop was created 3d 0h 0m 0s ago and has no usable backup.")
+    yield History("never").kit(**in_bucket(0)).fires(*never, cluster="shop")
+    yield History("none-usable").kit(**in_bucket(0)).backup(HOUR).fires(*never, cluster="shop")
+    yield History("never-but-new").kit(HOURS[5:], **in_bucket(0) | {"created": 5 * HOUR})
+    yield History("first-backup-after-check").kit(HOURS[:-1], **in_bucket(0)).backup(END - 20 * MINUTE)
+    yield History("never-but-deleted").kit(HOURS[:-1], **in_bucket(0)).hourly([END], None)
+
+
+def verifications_and_drills() -> Iterator[History]:
+    failed = ("VerificationFailed", "The last conclusive backup verification for shop has the verdict FAIL.")
+    yield History("verify-fail").verdict(0, "PASS").verdict(HOUR, "FAIL").fires(*failed, cluster="shop")
+    invalid = History("verify-fail-restart").restart(2 * HOUR).verdict(HOUR, "FAIL").verdict(3 * HOUR, "INVALID")
+    yield invalid.fires(*failed, cluster="shop")
+    yield History("verify-recovered").restart(2 * HOUR).verdict(HOUR, "FAIL").verdict(3 * HOUR, "PASS")
+    yield History("verified").set(0, "backup_verified_timestamp_seconds", END - 7 * DAY)
+    unverified = History("unverified").set(0, "backup_verified_timestamp_seconds", END - 9 * DAY)
+    summary = "No backup of shop has passed a full verification for 9d 0h 0m 0s."
+    yield unverified.fires("BackupNotVerified", summary, cluster="shop")
+    summary = "failover-drill (crash) on shop lost 3 acknowledged writes."
+    yield (
+        History("lost").kit().set(HOUR, "lost_writes", 3, **CRASH).fires("LostWrites", summary, cluster="shop", **CRASH)
+    )
+    yield History("lost-then-none").set(0, "lost_writes", 3, **CRASH).set(HOUR, "lost_writes", 0, **CRASH)
+    deleted = History("deleted").kit(HOURS[:-1], critical=2, **in_bucket(HOUR)).hourly([END], None)
+    deleted.verdict(0, "FAIL").set(0, "backup_verified_timestamp_seconds", END - 9 * DAY)
+    yield deleted.backup(HOUR).set(0, "lost_writes", 3, **CRASH)
+
+
+def checks() -> Iterator[History]:
+    critical = ("ClusterCritical", "check-cluster has 2 critical findings on shop.")
+    yield History("critical").kit(critical=2).hourly(cluster="other").fires(*critical, cluster="shop")
+    yield History("warnings").kit(warnings=4, unknown=1)
+    older = History("critical-older-kit").set(0, "cluster_findings", 2, severity="critical")
+    yield older.fires(*critical, cluster="shop")
+    new = History("critical-new-cluster").kit(HOURS[:-1], cluster="other").check(END - 10 * MINUTE, critical=2)
+    yield new.fires(*critical, cluster="shop")
+    restart = END - 30 * MINUTE
+    yield History("critical-restart").restart(restart).kit(HOURS[:-1], critical=2).fires(*critical, cluster="shop")
+    yield History("repaired-restart").restart(restart).kit(HOURS[:-1], critical=2).check(END - 10 * MINUTE)
+    yield History("deleted-restart").restart(restart).kit(HOURS[:-1], critical=2).hourly([END], None)
+
+    summary = "The hourly check cannot examine shop, so its health is unknown."
+    yield History("unchecked").kit(checked=0).fires("ClusterNotChecked", summary, cluster="shop")
+    yield History("unchecked-once").kit().hourly([5 * HOUR], checked=0)
+
+    silent = ("CheckNotReporting", "The hourly check in NS is not reporting, so the health metrics are stale.")
+    yield History("check-stopped").kit(HOURS[:4]).fires(*silent)
+    yield History("check-stopped-restart").restart(4 * HOUR).kit(HOURS[:4]).fires(*silent)
+    yield History("check-missed-once").kit(HOURS[:5])
+    yield History("check-never").reap().fires(*silent)
+    yield History("check-just-installed").reap(END - HOUR)
+
+
+def runs() -> Iterator[History]:
+    failing = ("ReapFailing", "reap in NS is not succeeding, so interrupted runs are not undone.")
+    stop = END - 30 * MINUTE
+    yield History("reap-failing").hourly().reap(0, stop).reap(stop, END, "Failed").fires(*failing)
+    yield History("reap-stopped").hourly().reap(0, stop).fires(*failing)
+    yield History("reap-stopped-restart").restart(stop + MINUTE).hourly().reap(0, stop).fires(*failing)
+    yield History("reap-never-succeeded").reap(stop, END, "Error").fires(*failing)
+    yield History("reap-never-ran").hourly().fires(*failing)
+    yield History("reap-failed-twice").hourly().reap(0, END - 10 * MINUTE).reap(END - 5 * MINUTE, END, "Failed")
+
+    failed, labels = ("RunFailed", "backup on shop failed 10m 0s ago."), {"cluster": "shop", "runbook": "backup"}
+    yield History("first-failure").run(END - 10 * MINUTE, "Failed").fires(*failed, **labels)
+    restarted = History("error-after-restart").restart(stop).run(0, "Error")
+    yield restarted.run(END - 10 * MINUTE, "Error").fires(*failed, **labels)
+    yield History("old-failure").run(END - 65 * MINUTE, "Failed").run(END, "Succeeded")
+    nightly = (
+        History("schedule-failed").kit().set(stop, "schedule_timestamp_seconds", stop, runbook="backup", phase="Failed")
+    )
+    yield nightly.fires("ScheduleFailed", "The schedule of backup in NS failed.", runbook="backup")
+    yield (
+        History("schedule-ok").kit().set(stop, "schedule_timestamp_seconds", stop, runbook="backup", phase="Succeeded")
+    )
+
+
+def binlogs() -> Iterator[History]:
+    for name, alert, lasts, summary in (
+        ("stale_archives", "ArchiveStale", 10 * MINUTE, "2 binlog archives in NS are not current."),
+        ("gaps", "Gap", 0, "Binlog archives in NS have 2 gaps with no later backup."),
+        ("forks", "Fork", 0, "The history of 2 clusters in NS has forked."),
+        (
+            "archives_without_backup",
+            "ArchiveWithoutBackup",
+            HOUR,
+            "2 binlog archives in NS have no backup to replay onto.",
+        ),
+    ):
+        yield History(name).set(END - lasts, f"binlog_{name}", 2).fires(f"Binlog{alert}", summary)
+        yield History(f"{name}-over").set(0, f"binlog_{name}", 2).set(END, f"binlog_{name}", 0)
+        if lasts:
+            yield History(f"{name}-briefly").set(END - lasts + 5 * MINUTE, f"binlog_{name}", 2)
+    for clusters, minutes, age in ((1, 10, ""), (1, 20, "20m 0s"), (0, 70, ""), (0, 80, "1h 20m 0s")):
+        history = History(f"binlog-schedule-{minutes}").set(0, "binlog_clusters", clusters)
+        history.set(0, "binlog_schedule_timestamp_seconds", END - minutes * MINUTE)
+        summary = f"schedule-binlogs in NS last succeeded {age} ago."
+        yield history.fires("BinlogScheduleFailing", summary) if age else history
+
+
+def assert_alerts(promtool: Promtool, histories: list[History], end: int = END, only: str = "") -> None:
+    rules = {name: rule for name, rule in rendered_rules().items() if only in name}
+    expected = {name: [] for name in rules}
+    for history in histories:
+        for name, summary, labels in history.firing:
+            all_labels = {**labels, **rules[name]["labels"], "cluster_namespace": history.namespace}
+            annotations = {**rules[name]["annotations"], "summary": summary}
+            expected[name].append({"exp_labels": all_labels, "exp_annotations": annotations})
+    cases = [{"eval_time": f"{end}s", "alertname": name, "exp_alerts": alerts} for name, alerts in expected.items()]
+    promtool.test(list(rules.values()), histories, end, {"alert_rule_test": cases})
+
+
+GROUPS = (backups, verifications_and_drills, checks, runs, binlogs)
+
+
+def test_promtool_accepts_the_rules(promtool: Promtool) -> None:
+    rules = list(rendered_rules().values())
+    file = promtool.write("all.yaml", {"groups": [{"name": "tiphys", "rules": rules}]})
+    assert f"SUCCESS: {len(rules)} rules found" in promtool.run("check", "rules", "--lint-fatal", file)
+
+
+@pytest.mark.parametrize("group", GROUPS)
+def test_exactly_the_expected_alerts_fire(promtool: Promtool, group) -> None:
+    assert_alerts(promtool, list(group()))
+
+
+def test_every_rule_fires_in_some_history() -> None:
+    fired = {name for group in GROUPS for history in group() for name, _, _ in history.firing}
+    assert fired == set(rendered_rules())
+
+
+def test_stale_backup_alerts_a_day_after_the_checks_and_the_controller_stopped(promtool: Promtool) -> None:
+    history = History("all-stopped").restart(2 * HOUR).hourly(HOURS[:2], **in_bucket(HOUR)).backup(HOUR)
+    assert_alerts(promtool, [too_old(history, "1d 8h 0m 0s")], 33 * HOUR, only="BackupTooOld")
+
+
+def test_backup_alerts_fire_exactly_if_the_check_has_a_finding(promtool: Promtool) -> None:
+    """The check's own code produces the gauges, for each combination of limit, opt-in, cluster age and backups."""
+    now, histories, expected = datetime.fromtimestamp(END, UTC), [], []
+    states = ([], [(1, "")], [(3, "")], [(5, "PASS")], [(1, "FAIL")], [(1, "FAIL"), (3, "")])
+    cases = [(a, b, c, d) for a in (2, 4) for b in ("on", "off") for c in (3, 100) for d in states]
+    for number, (limit, label, age, state) in enumerate(cases):
+        found = [
+            SimpleNamespace(
+                name="b", begin=now - timedelta(hours=hours), verdict=verdict, verification=None, omitted=()
+            )
+            for hours, verdict in state
+        ]
+        meta = {"name": "shop", "namespace": "team", "labels": {"tiphys.dev/backups": label}}
+        meta["creationTimestamp"] = (now - timedelta(hours=age)).isoformat()
+        catalog = SimpleNamespace(at=now, latest=lambda *_, found=found: found)
+        status = backup_status({"metadata": meta}, catalog, timedelta(hours=limit))
+        (entry,) = json.loads(cluster_metrics([], [], {"shop": status}))
+        values = {key: int(value) for key, value in entry.items() if key != "cluster"}
+        histories.append(History(f"case-{number}").hourly(HOURS[-2:], **values))
+        if any(finding.check == "backups" and finding.severity != "ok" for finding in judge_backups(status)):
+            expected.append({"labels": f'{{cluster_namespace="case-{number}"}}', "value": 1})
+    assert 10 < len(expected) < len(cases) / 2
+    rules = [rendered_rules()[name] for name in ("TiphysBackupTooOld", "TiphysNeverBackedUp")]
+    query = {"expr": 'count by (cluster_namespace) (ALERTS{alertstate="firing"})', "eval_time": f"{END}s"}
+    promtool.test(rules, histories, END, {"promql_expr_test": [{**query, "exp_samples": expected}]})
+
+
+def test_dashboard_queries_are_valid_and_select_the_chosen_namespace(promtool: Promtool) -> None:
+    def filled(query: str) -> str:
+        return query.replace("$namespace", "chosen").replace("$cluster", ".*").replace("$__range", "1d")
+
+    chosen, other = (History(name).kit(**in_bucket(HOUR), critical=2).run(HOUR, "Failed") for name in ("chosen", "b"))
+    chosen.hourly(HOURS[:-1], "deleted", critical=9, **in_bucket(HOUR)).hourly(cluster="new", checked=0, **in_bucket(0))
+    queries = {(panel.title, legend): filled(query) for panel in PANELS for query, legend in panel.queries}
+    sums = {
+        ("Age of the newest usable backup", "{{cluster}}"): 5 * HOUR,
+        ("Age of the newest usable backup", "{{cluster_namespace}} limit"): LIMIT,
+        ("Findings of the checks", "{{cluster}} {{severity}}"): 2,
+        ("Clusters without a backup or a check", "{{cluster}} could not be checked"): 1,
+        ("Clusters without a backup or a check", "{{cluster}} no backup"): 1,
+        ("Time since the last check and reap", "{{cluster_namespace}} hourly check"): 0,
+        ("Time since the last check and reap", "{{cluster_namespace}} reap"): 0,
+        ("Last failed runs", ""): 1000 * HOUR,
+    }
+    of_other = 'and on (cluster_namespace) argo_workflows_tiphys_check_timestamp_seconds{cluster_namespace="b"}'
+    cases = [{"expr": f"({query}) {of_other}", "exp_samples": []} for query in queries.values()]
+    cases += [
+        {"expr": f"sum({queries[key]})", "exp_samples": [{"labels": "{}", "value": n}]} for key, n in sums.items()
+    ]
+    promtool.test([], [chosen, other], END, {"promql_expr_test": [{**case, "eval_time": f"{END}s"} for case in cases]})
