@@ -46,6 +46,6 @@ def build() -> WorkflowTemplate:
         with Steps(name="report-metrics", metrics=metrics.of_hourly_check()) as handler:
             # The output is absent if the pod never ran, and empty if the step crashed.
             clusters = f"{{{{={_CLUSTERS} == '' ? '[]' : {_CLUSTERS}}}}}"
-            Step(name=record.name, template=record.name, arguments=values, with_param=clusters)
+            Step(name="record-metrics", template=record.name, arguments=values, with_param=clusters)
         template.on_exit = handler.name
     return template
