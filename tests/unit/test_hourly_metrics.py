@@ -13,6 +13,7 @@ from engine_simulation import End, Play, World
 from steps.check_cluster.cluster_metrics import cluster_metrics
 from steps.health.finding import CRITICAL, Finding
 from tiphys.local.engine.supported import check
+from tiphys.runs.following import summary
 from tiphys.runs.nodes import outputs_of, rows
 
 WORKFLOWS = Path(__file__).parents[2] / "manifests" / "base" / "workflows"
@@ -37,6 +38,7 @@ def test_every_cluster_is_recorded_with_one_pod_whatever_the_result(code: int, p
     assert (play.phase, [name for name in play.created if ".hooks." not in name]) == (phase, ["wf(0)"])
     assert recorded(play) == [{**entry, "checked-at": "1798275600"} for entry in json.loads(TWO)]
     assert outputs_of(play.workflow)["health"] == "critical"
+    assert [line.plain for line in summary(play.workflow)] == ["health  critical"]
     check_row, handler_row = (row for row in rows(play.workflow) if "hooks" not in row.name)
     assert ("exit code 31" in check_row.message) == bool(code)
     assert (handler_row.name, handler_row.phase) == ("onExit", "Succeeded")
