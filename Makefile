@@ -20,7 +20,7 @@ PREFIXED := 2>&1 | { trap '' INT; sed -u 's/^/scenarios | /'; }
 SOAK = $(PYTEST) -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo cluster programs mysql versitygw helm test suites unit servers scenarios soak soak-servers soak-scenarios
+.PHONY: help setup demo cluster programs mysql versitygw helm prometheus test suites unit servers scenarios soak soak-servers soak-scenarios
 .PHONY: e2e lint format render bench ci clean
 
 help: ## Show this list
@@ -43,7 +43,7 @@ demo: setup ## Crash a primary and measure the failover (KEEP=1 keeps the platfo
 cluster: setup ## Create a kind cluster with Argo and MySQL Operator
 	@python -m tiphys.install.kind
 
-programs: mysql versitygw helm ## Download MySQL and Helm and build versitygw, unless they are in the cache
+programs: mysql versitygw helm prometheus ## Download or build the programs that tests need, unless they are in the cache
 
 mysql: setup
 	@python -m tiphys.local.mysql.packages
@@ -56,12 +56,16 @@ versitygw: setup
 helm: setup
 	@python tests/help/helm_program.py >/dev/null || true
 
+# If the download fails, the tests that need promtool or Alertmanager are skipped.
+prometheus: setup
+	@python tests/help/debian_programs.py >/dev/null || true
+
 # versitygw is built while the tests run. Until it is ready, scenarios use moto, and server tests that need it run last.
 test: setup ## All tests except those marked soak
 	@$(MAKE) --no-print-directory -j2 versitygw suites
 
 suites: setup
-	@$(MAKE) --no-print-directory -j2 unit mysql helm
+	@$(MAKE) --no-print-directory -j2 unit mysql helm prometheus
 	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
 
 # Unit tests are never retried. The retry plugin would make each test in a worker wait 40 ms for the main process.

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from hera.workflows import CronWorkflow
 
+from steps.health.backup_limit import BACKUP_DUE_HOURS, BACKUP_SCHEDULE
 from workflows.scheduled import for_clusters
 
 
 def build() -> CronWorkflow:
     return for_clusters(
-        "nightly-backup",
+        BACKUP_SCHEDULE,
         template="backup",
         schedule="30 1 * * *",
-        max_age_hours=30,
+        max_age_hours=BACKUP_DUE_HOURS,
         title="Nightly backup",
         description="Starts a backup of every cluster labelled `tiphys.dev/backups: on`.",
     )

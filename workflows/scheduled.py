@@ -11,6 +11,7 @@ from hera.workflows.models import WorkflowTemplateRef
 
 from steps.declare import StepCommand
 from steps.schedules.start_for_clusters import start_for_clusters
+from workflows import metrics
 from workflows.pack import runbook, workflow_parameters
 
 
@@ -33,6 +34,7 @@ def schedule_template(
         service_account=service_account,
     )
     template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+    template.metrics = metrics.of_schedule(name) or None
     return template
 
 

@@ -9,6 +9,7 @@ from hera.workflows import Steps, WorkflowTemplate
 from hera.workflows.models import Parameter
 
 from steps.schedules.start_for_clusters import GAME_DAY, start_for_clusters
+from workflows import metrics
 from workflows.pack import call, container, runbook
 
 DESCRIPTION = """\
@@ -38,6 +39,7 @@ def build() -> WorkflowTemplate:
         service_account="tiphys-schedules",
     ) as template:
         template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+        template.metrics = metrics.of_schedule("start-game-days")
         start = container(start_for_clusters, timeout="10m")
         with Steps(name="start-game-days"):
             values = {"template": GAME_DAY, "max-age-hours": "0"}

@@ -77,6 +77,11 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
     verbs: ["list"]
+  # check-cluster takes the age limit of backups from their schedule.
+  - apiGroups: ["argoproj.io"]
+    resources: ["cronworkflows"]
+    resourceNames: ["nightly-backup"]
+    verbs: ["get"]
   # The kill switch for drills.
   - apiGroups: [""]
     resources: ["configmaps"]

@@ -56,6 +56,7 @@ ACCOUNTS_BY_MODULE = {
     "verify_backup/report.py": [VERIFICATIONS],
     "verify_backup/scratch_cluster.py": [VERIFICATIONS, REAP],
     "check_cluster/examine.py": [RUNBOOKS],
+    "health/backup_limit.py": [RUNBOOKS],
     "health/read_kube.py": [RUNBOOKS],
     "locks/journal.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, VERIFICATIONS, REBUILDS],
     "node_drain_drill/fault.py": [DRAINS],
@@ -157,7 +158,7 @@ NAMES = {
         "JOURNAL_CONFIGMAP": "tiphys-drills",
         "CONFIG_MAP": "tiphys-clusters",
     },
-    "cronworkflows": {"SCHEDULE": "schedule-binlogs"},
+    "cronworkflows": {"SCHEDULE": "schedule-binlogs", "BACKUP_SCHEDULE": "nightly-backup"},
     "workflowtemplates": {
         "template": "backup",
         "name": "failover-drill",

@@ -16,6 +16,7 @@ from tiphys.monitoring.page import metrics_page
 from tiphys.monitoring.queries import series
 from tiphys.rendering import built
 from workflows.metrics import PREFIX
+from workflows.released_help import RELEASED_HELP
 
 NAME = re.compile(rf"{PREFIX}(tiphys_\w+)(?:\{{(.*?)\}})?(?=[\s\[)]|$)")
 RESULT = re.compile(r"outputs\?\.parameters\?\.\['([\w-]+)'\]")
@@ -38,9 +39,14 @@ def all_metrics() -> list[dict[str, Any]]:
     return [each for name in specs() for each in metrics_of(name)]
 
 
+def step_metrics() -> list[dict[str, Any]]:
+    templates = [item for spec in specs().values() for item in spec["templates"]]
+    return [each for item in templates for each in item.get("metrics", {}).get("prometheus", [])]
+
+
 def labels() -> dict[str, set[str]]:
     """Return the label keys of each emitted metric."""
-    return {each["name"]: {label["key"] for label in each["labels"]} for each in all_metrics()}
+    return {each["name"]: {label["key"] for label in each["labels"]} for each in all_metrics() + step_metrics()}
 
 
 @pytest.mark.parametrize("name", sorted(specs()))
@@ -52,7 +58,8 @@ def test_metrics_refer_only_to_existing_outputs_and_parameters(name: str) -> Non
     assert set(RESULT.findall(text)) <= {each["globalName"] for each in outputs if "globalName" in each}
     assert set(PARAMETER.findall(text)) <= parameters
     assert ("tiphys_runs_total" in text) == ("cluster" in parameters)
-    assert not any("metrics" in item for item in spec["templates"]), "a retried step would be counted twice"
+    on_steps = [each for item in spec["templates"] for each in item.get("metrics", {}).get("prometheus", [])]
+    assert not any("counter" in each for each in on_steps), "a retried step would be counted twice"
 
 
 def test_absent_output_causes_no_metrics_error() -> None:
@@ -61,6 +68,7 @@ def test_absent_output_causes_no_metrics_error() -> None:
         "{{workflow.namespace}}",
         "{{workflow.parameters.cluster}}",
         "{{workflow.parameters.fault}}",
+        "{{workflow.parameters.template}}",
         "{{status}}",
     }
     for each in all_metrics():
@@ -79,13 +87,19 @@ def test_absent_output_causes_no_metrics_error() -> None:
 def test_metric_has_the_same_definition_in_all_templates() -> None:
     """Argo rejects a metric whose help text or type differs from an earlier metric with the same name."""
     meanings = defaultdict(set)
-    for each in all_metrics():
+    for each in all_metrics() + step_metrics():
         keys = tuple(label["key"] for label in each["labels"])
         meanings[each["name"]].add((each["help"], "gauge" in each, keys))
         assert re.fullmatch(r"tiphys_[a-z_]+", each["name"]) and each["help"].endswith(".")
         assert each["name"].endswith("_total") == ("counter" in each)
-        assert keys[:2] == (("cluster_namespace",) if "_binlog_" in each["name"] else ("cluster_namespace", "cluster"))
+        of_namespace = each["name"].startswith(("tiphys_binlog_", "tiphys_schedule_", "tiphys_check_"))
+        assert keys[0] == "cluster_namespace" and ("cluster" in keys) != of_namespace
     assert {name: found for name, found in meanings.items() if len(found) > 1} == {}
+
+
+def test_released_metrics_keep_their_names_and_help_texts() -> None:
+    emitted = {(each["name"], each["help"]) for each in all_metrics() + step_metrics() if each["name"] in RELEASED_HELP}
+    assert emitted == set(RELEASED_HELP.items())
 
 
 def test_labels_have_bounded_cardinality() -> None:
@@ -108,9 +122,11 @@ def queried_labels(expressions: list[str]) -> dict[str, set[str]]:
         matches = NAME.findall(expression)
         assert len(matches) == expression.count(PREFIX), expression
         grouped = {label for group in re.findall(r"by \((.*?)\)", expression) for label in group.split(", ")}
+        # An expression that joins several metrics groups each by its own labels, but one of them must have each label.
+        assert grouped <= {label for name, _ in matches for label in labels()[name]}, expression
         for name, selector in matches:
             selected = {part.split("=")[0].rstrip("!") for part in selector.split(", ") if part}
-            found.setdefault(name, set()).update(grouped | selected)
+            found.setdefault(name, set()).update(selected)
     return found
 
 

@@ -248,11 +248,14 @@ class ChangeLines:
 
 
 STYLES = {"PASS": "bold green", "FAIL": "bold red", "INVALID": "bold yellow", "ABORTED": "bold yellow"}
+_FOR_PROGRAMS = ("checked-at", "cluster-metrics", "critical-findings")
+"""Outputs that feed metrics and notifications, and repeat what the summary says."""
 
 
 def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
     """Format a run's global outputs as a two-column table, with the verdict first."""
-    outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in leave_out}
+    hidden = (*leave_out, *_FOR_PROGRAMS)
+    outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
     if "report" in outputs:
         # Make clear that the value is not a local path.
         outputs["report (S3 key)"] = outputs.pop("report")

@@ -55,6 +55,8 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
     now = now or datetime.now(UTC)
     attempts = {child for node in nodes.values() if node.get("type") == "Retry" for child in node.get("children") or []}
     shown = [node for key, node in nodes.items() if node.get("type") != "StepGroup" and key not in attempts]
+    # The hourly check has one such node per cluster, which only emits metrics.
+    shown = [node for node in shown if node.get("templateName") != "record-metrics"]
     order = positions(nodes)
     shown.sort(key=lambda node: (node.get("startedAt") or "9", order[node["id"]]))
     steps: list[Row] = []

@@ -16,6 +16,7 @@ spec:
   artifactGC:
     strategy: Never
   entrypoint: check-all-clusters
+  onExit: report-metrics
   podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
   securityContext:
     runAsGroup: 65532
@@ -257,6 +258,24 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/clusters
+          - name: critical-findings
+            description: Critical findings as a JSON list with the keys cluster, check, seen, means and run. At most 32 kB.
+            globalName: critical-findings
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/critical-findings
+          - name: cluster-metrics
+            description: Values of each cluster's metrics, as a JSON list.
+            globalName: cluster-metrics
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/cluster-metrics
+          - name: checked-at
+            description: Time of the check, as a Unix timestamp.
+            globalName: checked-at
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/checked-at
       retryStrategy:
         backoff:
           duration: "2s"
@@ -266,6 +285,175 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "10m"
+    - name: record-metrics
+      inputs:
+        parameters:
+          - name: cluster
+          - name: checked
+          - name: health-level
+          - name: critical
+          - name: warnings
+          - name: unknown
+          - name: members-online
+          - name: backup-max-age
+          - name: backup-timestamp
+          - name: created
+          - name: checked-at
+      metrics:
+        prometheus:
+          - name: tiphys_cluster_health
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.health-level}}'
+            help: 'Worst finding of the last check-cluster: 0 ok, 1 warning, 2 critical.'
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+            when: '{{inputs.parameters.checked}} == 1'
+          - name: tiphys_cluster_findings
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.critical}}'
+            help: Findings of the last check-cluster, by severity.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+              - key: severity
+                value: critical
+            when: '{{inputs.parameters.checked}} == 1'
+          - name: tiphys_cluster_findings
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.warnings}}'
+            help: Findings of the last check-cluster, by severity.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+              - key: severity
+                value: warning
+            when: '{{inputs.parameters.checked}} == 1'
+          - name: tiphys_cluster_findings
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.unknown}}'
+            help: Findings of the last check-cluster, by severity.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+              - key: severity
+                value: unknown
+            when: '{{inputs.parameters.checked}} == 1'
+          - name: tiphys_cluster_members_online
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.members-online}}'
+            help: Members that were ONLINE at the last check-cluster.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+            when: '{{inputs.parameters.checked}} == 1'
+          - name: tiphys_cluster_checked
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.checked}}'
+            help: "1 if the last check examined the cluster, 0 if it could not."
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_backup_timestamp_seconds
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.backup-timestamp}}'
+            help: Start of the newest usable backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_backup_max_age_seconds
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.backup-max-age}}'
+            help: Age at which the newest backup is stale, in seconds. 0 if the cluster has no scheduled backups.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_created_timestamp_seconds
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.created}}'
+            help: Creation time of the cluster, as a Unix timestamp.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+          - name: tiphys_cluster_seen_timestamp_seconds
+            gauge:
+              realtime: false
+              value: '{{inputs.parameters.checked-at}}'
+            help: Time at which a check last found the cluster or its declaration, as a Unix timestamp.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+              - key: cluster
+                value: '{{inputs.parameters.cluster}}'
+      suspend:
+        duration: "0"
+    - name: report-metrics
+      metrics:
+        prometheus:
+          - name: tiphys_check_timestamp_seconds
+            gauge:
+              realtime: false
+              value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''checked-at''] ?? '''')}}'
+            help: Start of the last hourly check that reported its results, as a Unix timestamp.
+            labels:
+              - key: cluster_namespace
+                value: '{{workflow.namespace}}'
+            when: '{{=status != '''' && status == ''Succeeded'' && (workflow.outputs?.parameters?.[''checked-at''] ?? '''') != ''''}}'
+      steps:
+        - - name: record-metrics
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{item.cluster}}'
+                - name: checked
+                  value: '{{item.checked}}'
+                - name: health-level
+                  value: '{{item.health-level}}'
+                - name: critical
+                  value: '{{item.critical}}'
+                - name: warnings
+                  value: '{{item.warnings}}'
+                - name: unknown
+                  value: '{{item.unknown}}'
+                - name: members-online
+                  value: '{{item.members-online}}'
+                - name: backup-max-age
+                  value: '{{item.backup-max-age}}'
+                - name: backup-timestamp
+                  value: '{{item.backup-timestamp}}'
+                - name: created
+                  value: '{{item.created}}'
+                - name: checked-at
+                  value: '{{=(workflow.outputs?.parameters?.[''checked-at''] ?? '''')}}'
+            template: record-metrics
+            withParam: '{{=(workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? ''[]'' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''')}}'
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

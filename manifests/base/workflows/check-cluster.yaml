@@ -47,7 +47,21 @@ spec:
       - name: tiphys_runs_total
         counter:
           value: "1"
-        help: Number of completed runs.
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: check-cluster
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -61,7 +75,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''health-level''] ?? '''')}}'
-        help: 'Worst severity in the last check-cluster run: 0 ok, 1 warning, 2 critical.'
+        help: 'Worst finding of the last check-cluster: 0 ok, 1 warning, 2 critical.'
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -72,7 +86,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''critical''] ?? '''')}}'
-        help: Number of findings in the last check-cluster run, by severity.
+        help: Findings of the last check-cluster, by severity.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -85,7 +99,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''warnings''] ?? '''')}}'
-        help: Number of findings in the last check-cluster run, by severity.
+        help: Findings of the last check-cluster, by severity.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -98,7 +112,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''unknown''] ?? '''')}}'
-        help: Number of findings in the last check-cluster run, by severity.
+        help: Findings of the last check-cluster, by severity.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -111,13 +125,68 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''members-online''] ?? '''')}}'
-        help: Number of ONLINE members in the last check-cluster run.
+        help: Members that were ONLINE at the last check-cluster.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
           - key: cluster
             value: '{{workflow.parameters.cluster}}'
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''members-online''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_checked
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''checked'']}}'
+        help: "1 if the last check examined the cluster, 0 if it could not."
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_backup_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''backup-timestamp'']}}'
+        help: Start of the newest usable backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_backup_max_age_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''backup-max-age'']}}'
+        help: Age at which the newest backup is stale, in seconds. 0 if the cluster has no scheduled backups.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_created_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') == '''' ? '''' : fromJSON((workflow.outputs?.parameters?.[''cluster-metrics''] ?? ''''))[0][''created'']}}'
+        help: Creation time of the cluster, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
+      - name: tiphys_cluster_seen_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: Time at which a check last found the cluster or its declaration, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+        when: '{{=status != '''' && (workflow.outputs?.parameters?.[''cluster-metrics''] ?? '''') != ''''}}'
   podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
   securityContext:
     runAsGroup: 65532
@@ -370,6 +439,24 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/clusters
+          - name: critical-findings
+            description: Critical findings as a JSON list with the keys cluster, check, seen, means and run. At most 32 kB.
+            globalName: critical-findings
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/critical-findings
+          - name: cluster-metrics
+            description: Values of each cluster's metrics, as a JSON list.
+            globalName: cluster-metrics
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/cluster-metrics
+          - name: checked-at
+            description: Time of the check, as a Unix timestamp.
+            globalName: checked-at
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/checked-at
       retryStrategy:
         backoff:
           duration: "2s"

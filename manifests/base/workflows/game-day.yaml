@@ -73,7 +73,21 @@ spec:
       - name: tiphys_runs_total
         counter:
           value: "1"
-        help: Number of completed runs.
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: game-day
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -86,7 +100,7 @@ spec:
       - name: tiphys_verdicts_total
         counter:
           value: "1"
-        help: 'Number of runs by verdict: PASS, FAIL, INVALID or ABORTED.'
+        help: 'Verdicts that runs came to: PASS, FAIL, INVALID or ABORTED.'
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -103,7 +117,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : string(now().Unix())}}'
-        help: End of the last run with this verdict, as a Unix timestamp.
+        help: When a run last came to this verdict, in seconds since 1970.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -131,7 +145,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''regressions''] ?? '''')}}'
-        help: Number of drills in the last game day whose write downtime was clearly longer than before.
+        help: Drills of the last game day in which writes stopped for clearly longer than before.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'

@@ -48,7 +48,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''gaps''] ?? '''')}}'
-        help: Gaps in binlog archives that no later backup covers.
+        help: Gaps in binlog archives with no backup after them.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -57,7 +57,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''without-backup''] ?? '''')}}'
-        help: Binlog archives with no usable backup to replay onto.
+        help: Binlog archives that continue no good backup.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -75,7 +75,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : string(now().Unix())}}'
-        help: Time of the last successful schedule-binlogs run, as a Unix timestamp.
+        help: When schedule-binlogs last succeeded, in seconds since 1970.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'

@@ -27,6 +27,20 @@ spec:
   artifactGC:
     strategy: Never
   entrypoint: start-for-clusters
+  metrics:
+    prometheus:
+      - name: tiphys_schedule_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the schedule's last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: runbook
+            value: '{{workflow.parameters.template}}'
+          - key: phase
+            value: '{{status}}'
   podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
   securityContext:
     runAsGroup: 65532

@@ -74,7 +74,21 @@ spec:
       - name: tiphys_runs_total
         counter:
           value: "1"
-        help: Number of completed runs.
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: upgrade-cluster
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -88,7 +102,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''write-downtime-seconds''] ?? '''')}}'
-        help: Longest time without an acknowledged write in the last run that measured it, in seconds.
+        help: Longest time without an acknowledged write in the last run that told it, in seconds.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -103,7 +117,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''lost-writes''] ?? '''')}}'
-        help: Number of acknowledged writes that were lost in the last run that checked for them.
+        help: Acknowledged writes that were missing after the last run that told it.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -118,7 +132,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''seconds''] ?? '''') == '''' ? '''' : string(now().Unix() - int(float((workflow.outputs?.parameters?.[''seconds''] ?? ''''))))}}'
-        help: Start of the last successful full backup, as a Unix timestamp.
+        help: When the last full backup that succeeded was begun, in seconds since 1970.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -129,7 +143,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''bytes''] ?? '''')}}'
-        help: Size of the last full backup in the bucket, in bytes.
+        help: Bytes of the last full backup in the bucket.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -140,7 +154,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''seconds''] ?? '''')}}'
-        help: Duration of the last full backup, in seconds.
+        help: Seconds that the last full backup took.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'

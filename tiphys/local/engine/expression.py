@@ -199,6 +199,11 @@ class Parser:
         while True:
             if self.skip(".") or self.skip("?."):
                 optional = self.tokens[self.at - 1].text == "?."
+                if optional and self.skip("["):
+                    key = self.conditional()
+                    self.expect("]")
+                    value = _index(value, key, optional=True)
+                    continue
                 token = self.next_token()
                 if token.kind != "name":
                     self.at -= 1
@@ -244,9 +249,11 @@ def _member(value: Evaluate, key: str, optional: bool) -> Evaluate:
     return member
 
 
-def _index(value: Evaluate, key: Evaluate) -> Evaluate:
+def _index(value: Evaluate, key: Evaluate, optional: bool = False) -> Evaluate:
     def index(env: Mapping[str, Any]) -> Any:
         owner, position = value(env), key(env)
+        if owner is None and optional:
+            return None
         if isinstance(owner, Mapping):
             return owner.get(position)
         if isinstance(owner, list | str) and isinstance(position, int):

@@ -7,6 +7,7 @@ from typing import Any
 
 from tiphys.local.engine.expression import evaluate
 from tiphys.local.engine.functions import to_text
+from tiphys.local.engine.loops import expand
 from tiphys.local.engine.model import Json, SpecError, failed, fulfilled, text_of
 from tiphys.local.engine.run import NodeError, ParallelismReached, Place, Run
 from tiphys.local.engine.scope import Variables, reference, resolve_arguments, step_variables
@@ -72,20 +73,28 @@ def _published_variables(run: Run, child_name: str, step: Json, inner: Place) ->
 def _execute_group(run: Run, group: Json, steps: list[Json], inner: Place, scope: Variables, execute: Executor) -> None:
     """Advance every step in a group, and complete the group when all of its steps have finished."""
     waiting = False
-    for step in steps:
+    try:
+        expanded = [each for step in steps for each in expand(step, scope)]
+    except (SpecError, UnresolvedError, ExpressionError) as error:
+        run.mark(group, "Error", str(error))
+        return
+    for step, step_scope in expanded:
         name = f"{group['name']}.{step['name']}"
         child = run.node(name)
         if child is not None and fulfilled(child):
             run.child(group, child)
             continue
         try:
+            if child is None and "withParam" in step:
+                run.child(group, run.add(name, "Skipped", step, inner, "Skipped", "Skipped, empty params"))
+                continue
             when = substitute(text_of(step.get("when", "")), scope)
             if child is None and not should_execute(when):
                 skipped = run.add(name, "Skipped", step, inner, "Skipped", f"when '{when}' evaluated false")
                 run.child(group, skipped)
                 continue
             ref: Json = {key: substitute(step[key], scope) for key in ("template", "templateRef") if key in step}
-            arguments = resolve_arguments(step.get("arguments"), scope)
+            arguments = resolve_arguments(step.get("arguments"), step_scope)
         except (UnresolvedError, ExpressionError) as error:
             if child is None:
                 run.child(group, run.add(name, "Skipped", step, inner, "Error", str(error)))
@@ -103,7 +112,7 @@ def _execute_group(run: Run, group: Json, steps: list[Json], inner: Place, scope
     children = run.children(group)
     if waiting or not all(fulfilled(child) for child in children):
         return
-    continue_on = {f"{group['name']}.{step['name']}": step.get("continueOn") or {} for step in steps}
+    continue_on = {f"{group['name']}.{step['name']}": step.get("continueOn") or {} for step, _ in expanded}
     for child in children:
         tolerated = continue_on.get(child["name"], {}).get("failed" if child["phase"] == "Failed" else "error")
         if failed(child) and not tolerated:

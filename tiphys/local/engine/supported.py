@@ -75,6 +75,7 @@ _STEP = {
     "templateRef": _TEMPLATE_REF,
     "arguments": _ARGUMENTS,
     "when": ANY,
+    "withParam": TEXT,
     "continueOn": {"failed": ANY, "error": ANY},
 }
 _CONTAINER = {
@@ -266,6 +267,8 @@ def _check_template(template: Json, path: str) -> list[str]:
         for index, step in enumerate(steps):
             if bool(step.get("template")) == bool(step.get("templateRef")):
                 errors.append(f"{path}.steps[{group}][{index}]: expected exactly one of template and templateRef")
+            if "withParam" in step and "when" in step:
+                errors.append(f"{path}.steps[{group}][{index}].when: together with withParam, it is {_REASON}")
     for name in references(template.get("steps")):
         if name.endswith(".outputs.result"):
             errors.append(f"{path}.steps: {{{{{name}}}}} is {_REASON}; write the value to an output parameter instead")

@@ -105,6 +105,14 @@ rules:
     verbs:
       - list
   - apiGroups:
+      - argoproj.io
+    resourceNames:
+      - nightly-backup
+    resources:
+      - cronworkflows
+    verbs:
+      - get
+  - apiGroups:
       - ''
     resourceNames:
       - tiphys-settings

@@ -62,7 +62,21 @@ spec:
       - name: tiphys_runs_total
         counter:
           value: "1"
-        help: Number of completed runs.
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: backup
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -76,7 +90,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''seconds''] ?? '''') == '''' ? '''' : string(now().Unix() - int(float((workflow.outputs?.parameters?.[''seconds''] ?? ''''))))}}'
-        help: Start of the last successful full backup, as a Unix timestamp.
+        help: When the last full backup that succeeded was begun, in seconds since 1970.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -87,7 +101,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''bytes''] ?? '''')}}'
-        help: Size of the last full backup in the bucket, in bytes.
+        help: Bytes of the last full backup in the bucket.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -98,7 +112,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''seconds''] ?? '''')}}'
-        help: Duration of the last full backup, in seconds.
+        help: Seconds that the last full backup took.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'

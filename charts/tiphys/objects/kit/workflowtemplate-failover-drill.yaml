@@ -113,7 +113,21 @@ spec:
       - name: tiphys_runs_total
         counter:
           value: "1"
-        help: Number of completed runs.
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: failover-drill
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -126,7 +140,7 @@ spec:
       - name: tiphys_verdicts_total
         counter:
           value: "1"
-        help: 'Number of runs by verdict: PASS, FAIL, INVALID or ABORTED.'
+        help: 'Verdicts that runs came to: PASS, FAIL, INVALID or ABORTED.'
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -143,7 +157,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : string(now().Unix())}}'
-        help: End of the last run with this verdict, as a Unix timestamp.
+        help: When a run last came to this verdict, in seconds since 1970.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -160,7 +174,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''write-downtime-seconds''] ?? '''')}}'
-        help: Longest time without an acknowledged write in the last run that measured it, in seconds.
+        help: Longest time without an acknowledged write in the last run that told it, in seconds.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -175,7 +189,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''lost-writes''] ?? '''')}}'
-        help: Number of acknowledged writes that were lost in the last run that checked for them.
+        help: Acknowledged writes that were missing after the last run that told it.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'

@@ -46,7 +46,21 @@ spec:
       - name: tiphys_runs_total
         counter:
           value: "1"
-        help: Number of completed runs.
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: incident-report
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'

@@ -78,7 +78,21 @@ spec:
       - name: tiphys_runs_total
         counter:
           value: "1"
-        help: Number of completed runs.
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: verify-backup
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -91,7 +105,7 @@ spec:
       - name: tiphys_verdicts_total
         counter:
           value: "1"
-        help: 'Number of runs by verdict: PASS, FAIL, INVALID or ABORTED.'
+        help: 'Verdicts that runs came to: PASS, FAIL, INVALID or ABORTED.'
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -108,7 +122,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : string(now().Unix())}}'
-        help: End of the last run with this verdict, as a Unix timestamp.
+        help: When a run last came to this verdict, in seconds since 1970.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -125,7 +139,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : string(now().Unix())}}'
-        help: Time of the last successful full verification of a backup, as a Unix timestamp.
+        help: When a backup was last restored and found whole, in seconds since 1970.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -136,7 +150,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''rto-seconds''] ?? '''')}}'
-        help: Seconds from requesting a cluster until its data was usable, in the last verification that restored one.
+        help: Seconds from asking for a cluster to usable data, in the last verification that came so far.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
@@ -147,7 +161,7 @@ spec:
         gauge:
           realtime: false
           value: '{{=status == '''' ? '''' : (workflow.outputs?.parameters?.[''rpo-seconds''] ?? '''')}}'
-        help: Seconds of writes that a recovery would have lost at the last verification, using the binlog archive if any.
+        help: Seconds of writes that a recovery would have lost at the last verification, with the binlog archive if any.
         labels:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
