@@ -20,6 +20,6 @@ def build() -> CronWorkflow:
         labels={"app.kubernetes.io/part-of": "tiphys"},
         annotations={
             "workflows.argoproj.io/title": "Reap",
-            "workflows.argoproj.io/description": "Cleans up after interrupted runs, and deletes old scratch clusters.",
+            "workflows.argoproj.io/description": "Cleans up after interrupted runs, and sends notifications.",
         },
     )

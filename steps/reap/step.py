@@ -19,7 +19,7 @@ from steps.log import log
 from steps.parameters import NAMESPACE_NAME
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
+    from collections.abc import Callable, Collection, Iterator
 
     from steps.kube.client import Kube, Object
     from steps.kube.cordon import Cordon
@@ -49,12 +49,21 @@ class ReapOutputs:
 def reap(namespace: str) -> ReapOutputs:
     """Roll back drills whose workflow has finished or was deleted, and remove leftover scratch clusters.
 
-    Dead letters are deleted if their run exists. The others are counted and logged.
+    Dead letters are deleted if their run exists. The others are counted and logged. Meanwhile, the step sends the
+    notifications that no run has sent itself.
     """
+    from steps.kube.client import connect
+    from steps.notify.sweep import sweeping
+
+    kube = connect(namespace)
+    with sweeping(kube) as share_runs:
+        return _clean_up(kube, share_runs)
+
+
+def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOutputs:
     from steps.faults import partition
     from steps.game_day import stop_drills
     from steps.kube import cordon
-    from steps.kube.client import connect
     from steps.locks import cluster_lock, journal, multi_primary
     from steps.reap import dead_letters
     from steps.schedule_binlogs.step import resume_if_needed
@@ -64,7 +73,6 @@ def reap(namespace: str) -> ReapOutputs:
     from steps.upgrade_cluster import rollback
     from steps.verify_backup import scratch_cluster
 
-    kube = connect(namespace)
     deadline = polling.now() + undo.PRIMARY_TIMEOUT
     # List clusters before workflows, so that the workflow list includes every lock holder.
     clusters = kube.all("innodbclusters")
@@ -76,6 +84,7 @@ def reap(namespace: str) -> ReapOutputs:
     ]
     letters = [dead_letters.read(item) for item in kube.all("configmaps", dead_letters.LABEL)]
     runs = kube.all("workflows")
+    share_runs(runs)
     phases = {str(workflow["metadata"]["name"]): phase_of(workflow) for workflow in runs}
     locks = {
         str(item["metadata"]["name"]): lock

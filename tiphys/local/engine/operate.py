@@ -7,6 +7,7 @@ Intentional differences from Argo:
 
 - Values are substituted only once (see :mod:`tiphys.local.engine.substitute`).
 - The exit handler starts, and the workflow completes, only after all of the workflow's pods have finished.
+- The only lifecycle hook besides `exit` is `notify`. Its expression is evaluated only after the entrypoint has ended.
 - A workflow that is terminated while it waits for a lock fails immediately.
 """
 
@@ -19,6 +20,7 @@ from datetime import datetime
 
 from tiphys.local.api.timestamps import format_time
 from tiphys.local.engine.execute import execute, workflow_deadline
+from tiphys.local.engine.expression import evaluate_bool
 from tiphys.local.engine.locks import Locks, lock_keys
 from tiphys.local.engine.model import (
     COMPLETED_LABEL,
@@ -36,6 +38,7 @@ from tiphys.local.engine.run import NodeError, ParallelismReached, Place, Run
 from tiphys.local.engine.scope import workflow_variables
 from tiphys.local.engine.spec import Lookup, execution_spec, parameter_values
 from tiphys.local.engine.substitute import UnresolvedError, substitute
+from tiphys.local.engine.tokens import ExpressionError
 
 ENDED = ("Succeeded", "Failed", "Error")
 """The terminal phases of a workflow."""
@@ -139,6 +142,7 @@ def _operate(run: Run) -> None:
         run.wake_at(deadline)
     if run.spec.get("suspend"):
         return
+    run.globals["workflow.status"] = "Running"
     arguments = {
         "parameters": _own_parameters(run),
         "artifacts": (run.spec.get("arguments") or {}).get("artifacts") or [],
@@ -153,7 +157,10 @@ def _operate(run: Run) -> None:
     if not fulfilled(entry) or not settled(run):
         return
     verdict = {"Failed": "Failed", "Error": "Error"}.get(entry["phase"], "Succeeded")
-    handler = _exit_handler(run, verdict)
+    run.globals["workflow.status"] = verdict
+    if not _hooks_finished(run):
+        return
+    handler = _exit_handler(run)
     if handler is not None and not (fulfilled(handler) and settled(run)):
         return
     if run.status.get("phase") in ENDED:
@@ -166,7 +173,28 @@ def _operate(run: Run) -> None:
     _end(run.workflow, verdict, message, run.now)
 
 
-def _exit_handler(run: Run, verdict: str) -> Json | None:
+def _hooks_finished(run: Run) -> bool:
+    """Run the hook `notify` if its expression is true, and return whether the workflow can continue.
+
+    As in Argo, the hook's result does not affect the workflow, and the exit handler waits for the hook.
+    """
+    hook = (run.spec.get("hooks") or {}).get("notify")
+    name = f"{run.name}.hooks.notify"
+    if hook is None:
+        return True
+    try:
+        if run.node(name) is None and not evaluate_bool(hook["expression"], run.globals):
+            return True
+        node = execute(run, name, {"template": hook["template"]}, Place(""), {})
+    except (ExpressionError, NodeError) as error:
+        raise SpecError(f"hook notify: {error}") from error
+    except ParallelismReached:
+        return False
+    node["nodeFlag"] = {"hooked": True}
+    return fulfilled(node) and settled(run)
+
+
+def _exit_handler(run: Run) -> Json | None:
     """Run the exit handler and return its node. Return None if there is no handler or the shutdown forbids it."""
     hook = (run.spec.get("hooks") or {}).get("exit")
     if hook is None:
@@ -176,7 +204,6 @@ def _exit_handler(run: Run, verdict: str) -> Json | None:
         return None
     # Argo JSON-encodes the list a second time, so that it can be embedded in a JSON document.
     failures = json.dumps(run.failures() or None, separators=(",", ":"), ensure_ascii=False)
-    run.globals["workflow.status"] = verdict
     run.globals["workflow.failures"] = json.dumps(failures, ensure_ascii=False)
     ref = {key: hook[key] for key in ("template", "templateRef") if key in hook}
     hook_arguments = hook.get("arguments") or {}

@@ -1,0 +1,1 @@
+"""Notifications about failed runs, critical findings, waiting approvals and stuck runs."""

@@ -1,0 +1,227 @@
+"""Decides which messages a set of runs calls for. The hook and the sweep share these rules and one `State`."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from steps.errors import FoundCritical
+from steps.kube.workflows import OVER, suspended_nodes
+from steps.notify.message import RECOVERY, Message
+from steps.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE, TRIGGER_LABEL, Run, valid_name
+from steps.notify.settings import Settings
+from steps.notify.state import Condition, State, stamp
+from steps.notify.wording import Wording
+
+REMINDER = timedelta(hours=12)
+"""Interval between messages about a lasting condition. It is below a day, so each failed nightly run is reported."""
+
+SAME_FAILURE = timedelta(minutes=15)
+"""A run that is not scheduled is not reported if its runbook was reported for the same cause within this time."""
+
+PENDING, PENDING_FOR_LOCK = timedelta(minutes=10), timedelta(hours=3)
+"""Time after which a pending run is stuck. A run that waits for approval holds its lock for up to two hours."""
+
+STEADY = timedelta(minutes=10)
+"""A binlog archiver never succeeds. It has recovered after it has run for this long."""
+
+LOOK_BACK = timedelta(hours=1)
+"""Overlap between sweeps, which covers clock differences and a controller that writes a run's status late."""
+
+
+class Rules:
+    """Evaluates runs, records the results in `state`, and collects the messages to send in `messages`."""
+
+    def __init__(self, state: State, settings: Settings, namespace: str, now: datetime) -> None:
+        self.state, self.settings, self.now = state, settings, now
+        self.wording = Wording(namespace, settings.ui, stamp(now))
+        self.messages: list[Message] = []
+        # Runs from before the Secret existed are history, not news.
+        state.since = state.since or max(settings.created, self._ago(LOOK_BACK))
+
+    def hook(self, run: Run) -> None:
+        """Evaluate one run from within that run."""
+        if run.phase in OVER:
+            self._ended(run, [])
+        else:
+            self._approval(run)
+
+    def sweep(self, runs: Sequence[Run]) -> None:
+        """Evaluate all runs of the namespace."""
+        ended = [run for run in runs if run.finished and run.finished >= self.state.since]
+        game_days = {run.name for run in runs}
+        for run in sorted(ended, key=lambda run: (run.finished, run.created)):
+            # A game day reports the failures of its drills, unless it was deleted.
+            if not (run.game_day in game_days and run.has_failed):
+                self._ended(run, [other for other in ended if other.finished > run.finished])
+        active = [run for run in runs if not run.finished]
+        waiting = {self._approval(run) for run in active} | {self._stuck(run) for run in active}
+        for key, condition in list(self.state.conditions.items()):
+            # A hook may have added a condition after the runs were listed.
+            is_settled = condition.last < self._ago(timedelta(minutes=1))
+            if key.startswith(("approval/", "pending/")) and key not in waiting and is_settled:
+                self._wait_ended(key, condition, runs)
+        for run in active:
+            if run.template == "archive-binlogs":
+                started = [
+                    node["startedAt"] for node in run.nodes if (node["type"], node["phase"]) == ("Pod", "Running")
+                ]
+                if started and started[-1] <= self._ago(STEADY):
+                    self._recover(run, stamp(self.now))
+        self.state.since = max(self.state.since, self._ago(LOOK_BACK))
+        relevant = {run.id for run in runs if not run.finished or run.finished >= self.state.since}
+        recent = self._ago(timedelta(minutes=10))
+        self.state.seen = {key: at for key, at in self.state.seen.items() if key[:12] in relevant or at >= recent}
+
+    def _ago(self, duration: timedelta) -> str:
+        return stamp(self.now - duration)
+
+    def _occurred(self, key: str, cluster: str, at: str) -> Condition:
+        condition = self.state.conditions.setdefault(key, Condition(valid_name(cluster), at, at))
+        condition.last = max(condition.last, at)
+        condition.count += 1
+        return condition
+
+    def _tell(self, condition: Condition, message: Message) -> None:
+        condition.told = stamp(self.now)
+        self.messages.append(message)
+
+    def _ended(self, run: Run, later: Sequence[Run]) -> None:
+        # A hook may see a run succeed whose exit handler fails afterwards.
+        seen = f"{run.id}!" if run.has_failed else run.id
+        if seen in self.state.seen or run.template == TEST_TEMPLATE:
+            return
+        self.state.seen[seen] = stamp(self.now)
+        at = run.finished or stamp(self.now)
+        has_findings = self._findings(run, at)
+        only_findings = has_findings and [item.code for item in run.failures] == [FoundCritical.exit_code]
+        if run.has_failed and not only_findings:
+            self._failed(run, at)
+            return
+        # A success between two failures is not a recovery.
+        if any(other.has_failed and other.key("failed") == run.key("failed") for other in later if not has_findings):
+            return
+        has_recovered = self._recover(run, at)
+        if run.template == INCIDENT_TEMPLATE and run.labels.get(TRIGGER_LABEL) in INCIDENT_TRIGGERS:
+            message = self.wording.incident(run)
+            self._tell(self._occurred(message.key, run.cluster, at), message)
+        elif not (has_recovered or has_findings or run.game_day):
+            # "on" leaves out the schedules' own runs, which have no cluster and succeed every few minutes.
+            wanted = self.settings.successes
+            if run.runbook in wanted or run.template in wanted or ("on" in wanted and run.cluster):
+                self.messages.append(self.wording.success(run))
+
+    def _failed(self, run: Run, at: str) -> None:
+        condition = self._occurred(run.key("failed"), run.cluster, at)
+        history = f"It is failure {condition.count} since {condition.since}." if condition.count > 1 else ""
+        message = self.wording.failure(run, history)
+        cause = re.sub(r"\d+", "", message.why.replace(run.name, ""))
+        causes = [hashlib.sha256(cause.encode()).hexdigest()[:12]]
+        if run.is_scheduled:
+            is_due = condition.told <= self._ago(REMINDER)
+        else:
+            is_due = condition.told <= self._ago(SAME_FAILURE) or causes != condition.causes
+        if is_due:
+            condition.causes = causes
+            self._tell(condition, message)
+
+    def _recover(self, run: Run, at: str) -> bool:
+        condition = self.state.conditions.get(run.key("failed"))
+        if condition is None or condition.last > at:
+            return False
+        del self.state.conditions[run.key("failed")]
+        self.messages.append(self.wording.recovery(run, condition.count, condition.since))
+        return True
+
+    def _findings(self, run: Run, at: str) -> bool:
+        """Report changes in the critical findings of a health check, and return whether it has any."""
+        if run.critical_findings is None:
+            return False
+        health = run.checked_clusters
+        clusters = {str(item.get("cluster")) for item in run.critical_findings} | set(health)
+        if run.runbook == "check-all-clusters" and not run.has_failed:
+            # A complete check that omits a cluster means that the cluster was deleted.
+            clusters |= {condition.cluster for condition in self.state.conditions.values()}
+        for cluster in sorted(filter(valid_name, clusters)):
+            key = f"critical/{cluster}"
+            known = self.state.conditions.get(key)
+            if known is not None and known.last > at:
+                continue
+            findings = [item for item in run.critical_findings if item.get("cluster") == cluster]
+            if not findings and health.get(cluster) == "critical":
+                # The output has a size limit.
+                if known is not None:
+                    continue
+                findings = [{"check": "health", "seen": "critical", "run": "Read the report"}]
+            if findings:
+                checks = sorted({str(item.get("check"))[:40] for item in findings})[:30]
+                condition = self._occurred(key, cluster, at)
+                if set(checks) - set(condition.causes) or condition.told <= self._ago(REMINDER):
+                    findings.sort(key=lambda item: item.get("check") in condition.causes)
+                    history = f"The cluster has had critical findings since {condition.since}." if known else ""
+                    self._tell(condition, self.wording.findings(run, cluster, findings, history))
+                condition.causes = checks
+                continue
+            if known is not None:
+                del self.state.conditions[key]
+                self.messages.append(self.wording.findings_ended(run, cluster, known.causes))
+            incident = self.state.conditions.get(key := f"incident/{cluster}")
+            if incident is not None and incident.last < run.created and health.get(cluster, "ok") == "ok":
+                del self.state.conditions[key]
+                message = self.wording.message(run, key, RECOVERY, f"{cluster} is healthy", "", cluster=cluster)
+                self.messages.append(replace(message, silent=True))
+        return bool(run.critical_findings)
+
+    def _approval(self, run: Run) -> str:
+        """Report a run that waits for an answer. Return the key of its condition, or an empty string."""
+        forms = [node for node in suspended_nodes(run.workflow).values() if not _is_pause(run, node)]
+        # A game day answers the forms of its drills itself.
+        if not forms or run.game_day or run.spec.get("shutdown"):
+            return ""
+        return self._waiting(run, self.wording.approval(run, f"approval/{run.name}", forms[0]))
+
+    def _stuck(self, run: Run) -> str:
+        """Report a run or step that has been pending for too long. Return its condition's key, or an empty string."""
+        if run.spec.get("suspend"):
+            return ""
+        waits = [
+            (str(node.get("startedAt") or run.created), str(node.get("message") or "Its pod has not started."))
+            for node in run.nodes
+            if node.get("phase") == "Pending"
+        ]
+        if not run.nodes and run.phase in ("", "Pending"):
+            waits = [(run.created, str(run.status.get("message") or "Argo's controller has not started the run."))]
+        for since, reason in waits:
+            # The second message is Argo's for its own parallelism limits.
+            for_lock = bool(re.search(r"Waiting for .* lock|too many workflows", reason, re.IGNORECASE))
+            if since <= self._ago(PENDING_FOR_LOCK if for_lock else PENDING):
+                return self._waiting(run, self.wording.stuck(run, since, reason, for_lock=for_lock))
+        return ""
+
+    def _waiting(self, run: Run, message: Message) -> str:
+        condition = self._occurred(message.key, run.cluster, stamp(self.now))
+        if condition.told <= self._ago(REMINDER):
+            condition.causes = [run.name, run.title]
+            self._tell(condition, message)
+        return message.key
+
+    def _wait_ended(self, key: str, condition: Condition, runs: Sequence[Run]) -> None:
+        del self.state.conditions[key]
+        name, title = condition.causes
+        run = next((run for run in runs if run.name == name), None)
+        state = "waiting for approval" if key.startswith("approval/") else "pending"
+        what = f"The run {name} {'was deleted' if run is None else f'is now in phase {run.phase}'}."
+        fields = {"cluster": condition.cluster, "at": stamp(self.now)}
+        message = self.wording.message(run, key, RECOVERY, f"{title} is no longer {state}", what, **fields)
+        # The message about the failure already says that the wait is over.
+        self.messages.append(replace(message, silent=run is not None and run.has_failed))
+
+
+def _is_pause(run: Run, node: dict[str, object]) -> bool:
+    """Return whether a Suspend node resumes by itself and asks for nothing."""
+    templates = (run.status.get("storedWorkflowTemplateSpec") or run.spec).get("templates") or []
+    template: dict[str, dict[str, object]] = next((t for t in templates if t["name"] == node.get("templateName")), {})
+    return bool((template.get("suspend") or {}).get("duration")) and not template.get("outputs")

@@ -1,0 +1,193 @@
+"""Reads what a notification needs from a Workflow."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from steps.kube.client import Object
+from steps.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of
+
+NOTIFY = "tiphys-notify"
+"""Name of the notification template in every WorkflowTemplate."""
+
+TEST_TEMPLATE, INCIDENT_TEMPLATE = "notify-test", "incident-report"
+TRIGGER_LABEL = "tiphys.dev/trigger"
+INCIDENT_TRIGGERS = ("alertmanager", "watch", "check")
+"""Triggers of an incident report that no person is waiting for."""
+
+_CRON_LABEL = "workflows.argoproj.io/cron-workflow"
+_NAME = re.compile(r"[a-z0-9][a-z0-9.-]{0,62}")
+_EXIT = re.compile(r"(?:main: )?(\w+) \(exit code (\d+)\)(?:: (.*))?", re.DOTALL)
+
+
+def valid_name(text: str) -> str:
+    """Return `text` if it is a Kubernetes name, or else an empty string. Parameters can contain anything."""
+    return text if _NAME.fullmatch(text) else ""
+
+
+@dataclass(frozen=True)
+class Failure:
+    """A failed step. The exit code is None if its container did not run."""
+
+    step: str
+    code: int | None
+    reason: str
+
+
+@dataclass(frozen=True)
+class Run:
+    """A Workflow.
+
+    Attributes:
+        result: The phase in which the run is about to end. Argo passes it to a hook while the run is still Running.
+    """
+
+    workflow: Object
+    result: str = ""
+
+    @property
+    def name(self) -> str:
+        return str(self.workflow["metadata"]["name"])
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return self.workflow["metadata"].get("labels") or {}
+
+    @property
+    def status(self) -> Object:
+        return self.workflow.get("status") or {}
+
+    @property
+    def spec(self) -> Object:
+        return self.workflow.get("spec") or {}
+
+    @cached_property
+    def id(self) -> str:
+        """Identifies one attempt. `argo retry` keeps the UID and resets the start time."""
+        attempt = f"{self.workflow['metadata'].get('uid')} {self.status.get('startedAt')}"
+        return hashlib.sha256(attempt.encode()).hexdigest()[:12]
+
+    @property
+    def phase(self) -> str:
+        return phase_of(self.workflow) if is_over(self.workflow) else self.result or phase_of(self.workflow)
+
+    @property
+    def created(self) -> str:
+        return str(self.workflow["metadata"].get("creationTimestamp") or "")
+
+    @property
+    def finished(self) -> str:
+        """Time at which the run ended, or an empty string if it has not."""
+        return str(self.status.get("finishedAt") or self.created) if is_over(self.workflow) else ""
+
+    @property
+    def template(self) -> str:
+        return str((self.spec.get("workflowTemplateRef") or {}).get("name") or "")
+
+    @property
+    def schedule(self) -> str:
+        """Name of the CronWorkflow that created the run, or an empty string."""
+        return self.labels.get(_CRON_LABEL, "")
+
+    @property
+    def is_scheduled(self) -> bool:
+        return bool(self.schedule) or self.labels.get(TRIGGER_LABEL) in ("schedule", "calendar")
+
+    @property
+    def game_day(self) -> str:
+        """Name of the game day that started this drill, or an empty string."""
+        return self.labels.get("tiphys.dev/game-day", "") if self.labels.get(TRIGGER_LABEL) == "game-day" else ""
+
+    @cached_property
+    def parameters(self) -> dict[str, str]:
+        specs = (self.status.get("storedWorkflowTemplateSpec") or {}, self.spec)
+        listed = [item for spec in specs for item in (spec.get("arguments") or {}).get("parameters") or []]
+        return {item["name"]: str(item.get("value") or "") for item in listed}
+
+    @property
+    def cluster(self) -> str:
+        return self.parameters.get("cluster", "")
+
+    @property
+    def runbook(self) -> str:
+        """Name of what ran. A schedule and a manual run of its template have the same name, if there is only one."""
+        if self.template == "start-for-clusters":
+            return f"schedule for {valid_name(self.parameters.get('template', ''))}".strip()
+        name = self.template.removesuffix("-once") or self.schedule or str(self.spec.get("entrypoint") or "")
+        return valid_name(name) or "workflow"
+
+    @property
+    def subject(self) -> str:
+        """What ran, in enough detail that a later success of the same subject means a recovery."""
+        is_dry = self.parameters.get("dry-run", "").strip().lower() in ("true", "yes", "on", "1")
+        details = ", ".join(filter(None, [valid_name(self.parameters.get("fault", "")), "dry run" if is_dry else ""]))
+        return f"{self.runbook} ({details})" if details else self.runbook
+
+    @property
+    def title(self) -> str:
+        return f"{self.subject} on {self.cluster}" if valid_name(self.cluster) else self.subject
+
+    def key(self, kind: str) -> str:
+        """Return the key of a condition that all runs of this subject and cluster share."""
+        return "/".join(filter(None, [kind, valid_name(self.cluster), "-".join(re.findall(r"[\w.]+", self.subject))]))
+
+    @cached_property
+    def nodes(self) -> list[Object]:
+        """The nodes in the order in which they started, without those that send notifications."""
+        nodes = [node for node in nodes_of(self.workflow).values() if NOTIFY not in str(node.get("templateName"))]
+        return sorted(nodes, key=lambda node: (str(node.get("startedAt") or ""), str(node.get("name"))))
+
+    @cached_property
+    def outputs(self) -> dict[str, str]:
+        return outputs_of(self.workflow)
+
+    @cached_property
+    def failures(self) -> list[Failure]:
+        """The steps whose last attempt failed."""
+        attempts = {re.sub(r"\(\d+\)$", "", str(node["name"])): node for node in self.nodes if node["type"] == "Pod"}
+        failures = []
+        for node in attempts.values():
+            if node.get("phase") in FAILED:
+                step, text = str(node.get("templateName") or ""), str(node.get("message") or "")
+                if match := _EXIT.fullmatch(text):
+                    killed = "The step ran out of memory (OOMKilled)." if match[1] == "OOMKilled" else ""
+                    failures.append(Failure(step, int(match[2]), killed or match[3] or f"Exit code {match[2]}."))
+                else:
+                    failures.append(Failure(step, None, text))
+        return failures
+
+    @property
+    def has_failed(self) -> bool:
+        return self.phase in FAILED or self.outputs.get("verdict") == "FAIL"
+
+    @property
+    def report_node(self) -> str:
+        """ID of the newest node that uploaded the HTML report, or an empty string."""
+        found = [
+            str(node["id"])
+            for node in self.nodes
+            for artifact in (node.get("outputs") or {}).get("artifacts") or []
+            if node["type"] == "Pod" and artifact.get("name") == "report-html"
+        ]
+        return found[-1] if found else ""
+
+    @cached_property
+    def critical_findings(self) -> list[dict[str, Any]] | None:
+        """The critical findings of a health check, or None if this run has no such result."""
+        try:
+            findings = json.loads(self.outputs.get("critical-findings", ""))
+        except ValueError:
+            return None
+        return [item for item in findings if isinstance(item, dict)] if isinstance(findings, list) else None
+
+    @property
+    def checked_clusters(self) -> dict[str, str]:
+        """The health of each cluster that a health check examined."""
+        steps = [item for node in self.nodes for item in (node.get("outputs") or {}).get("parameters") or []]
+        listed = self.outputs.get("clusters") or " ".join(i.get("value", "") for i in steps if i["name"] == "clusters")
+        return dict(re.findall(r"(\S+)=(\S+)", listed))

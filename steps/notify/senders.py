@@ -1,0 +1,159 @@
+"""Sends one message to one destination, through Apprise or PagerDuty's Events API v2.
+
+URLs contain tokens, and the libraries quote URLs in their logs and exceptions. No text from a library is passed on.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import re
+import threading
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Protocol
+from urllib.parse import parse_qs, unquote, urlsplit
+
+from steps.notify.message import ATTENTION, INFORMATION, MAX_FIELD, PROBLEM, RECOVERY, Message
+
+if TYPE_CHECKING:
+    from apprise import NotifyBase
+
+TIMEOUT = 8.0
+"""Timeout of an HTTP request that does not go through Apprise, in seconds."""
+
+TEST_KEY = "test"
+"""Key of the test message."""
+
+PAGERDUTY_HOSTS = {"us": "https://events.pagerduty.com", "eu": "https://events.eu.pagerduty.com"}
+
+_MENTION = re.compile(r"(?<=@)(?=(?:everyone|here|channel|all|room)\b)|(?<=<)(?=at>|@)", re.IGNORECASE)
+"""Places at which Apprise or a chat service would find a mention even in escaped text."""
+
+_LOADING = threading.Lock()
+
+
+class NotSent(Exception):
+    """A message was not delivered. The text of this error never contains a part of the URL."""
+
+
+class Sender(Protocol):
+    service: str
+
+    def send(self, message: Message) -> None:
+        """Deliver a message, or raise `NotSent`."""
+
+
+def sender_for(url: str) -> Sender:
+    """Return the sender for a URL without contacting the service. Raise `NotSent` if the URL is not valid."""
+    try:
+        return PagerDuty(url) if url.lower().startswith("pagerduty://") else Apprise(url)
+    except NotSent:
+        raise
+    except Exception as error:  # Apprise's plugins raise many kinds of errors for a malformed URL.
+        raise NotSent(f"not a valid URL ({type(error).__name__})") from None
+
+
+class Apprise:
+    """Any service that Apprise supports."""
+
+    def __init__(self, url: str) -> None:
+        logger = logging.getLogger("apprise")
+        logger.propagate = False
+        with _LOADING:
+            import apprise
+
+            asset = apprise.AppriseAsset(app_id="Tiphys", app_desc="Tiphys", async_mode=False)
+            plugin = apprise.Apprise.instantiate(url, asset=asset)
+        if plugin is None:
+            raise NotSent("not a valid Apprise URL")
+        self._plugin: NotifyBase = plugin
+        self._client = apprise.Apprise(asset=asset)
+        self._client.add(plugin)
+        self.service = str(plugin.service_name)
+
+    def send(self, message: Message) -> None:
+        if message.silent:
+            return
+        notes: list[str] = []
+        try:
+            result = self._client.notify(
+                self._body(message),
+                message.title,
+                notify_type=message.level,
+                # Without a declared format, Apprise passes the text through as Markdown or HTML.
+                body_format="text",
+                log_callback=lambda entry, _plugin: notes.append(entry.message),
+            )
+        except Exception as error:
+            raise NotSent(f"Apprise failed with {type(error).__name__}") from None
+        if not result:
+            status = re.search(r"\berror=([1-5]\d\d)\b", " ".join(notes))
+            raise NotSent(f"HTTP status {status[1]}" if status else "no connection, or the message was rejected")
+
+    def _body(self, message: Message) -> str:
+        """Shorten the free text until the body fits, because Apprise would cut off the links at its end."""
+        from apprise.conversion import text_to_markdown
+
+        limit, body = MAX_FIELD, message.body()
+        while limit > 80 and len(text_to_markdown(body)) > self._plugin.body_maxlen - len(message.title):
+            limit -= 40
+            body = message.body(limit)
+        is_chat = self.service not in ("JSON", "XML", "Form", "E-Mail")
+        return _MENTION.sub("\N{ZERO WIDTH SPACE}", body) if is_chat else body
+
+
+class PagerDuty:
+    """``pagerduty://INTEGRATION_KEY``, optionally with ``?region=eu`` or ``?url=`` for a compatible service.
+
+    Apprise's form, ``pagerduty://INTEGRATION_KEY@API_KEY``, is also accepted. Apprise itself cannot resolve incidents.
+    """
+
+    service = "PagerDuty"
+
+    def __init__(self, url: str) -> None:
+        parts = urlsplit(url)
+        options = {name: values[-1] for name, values in parse_qs(parts.query).items()}
+        self._key = unquote(parts.netloc.partition("@")[0])
+        self._host = options.get("url") or PAGERDUTY_HOSTS.get(options.get("region", "us").lower(), "")
+        if not re.fullmatch(r"[\w-]+", self._key) or not self._host.startswith(("https://", "http://")):
+            raise NotSent("expected pagerduty://INTEGRATION_KEY, optionally with ?region=eu or ?url=https://HOST")
+
+    def send(self, message: Message) -> None:
+        if message.key == TEST_KEY:
+            self._post(message)
+            self._post(replace(message, level=RECOVERY))
+        elif message.level != INFORMATION:
+            self._post(message)
+
+    def _post(self, message: Message) -> None:
+        key = f"tiphys/{message.namespace}/{message.key}"
+        event: dict[str, Any] = {
+            "routing_key": self._key,
+            "dedup_key": key if len(key) <= 255 else hashlib.sha256(key.encode()).hexdigest(),
+            "event_action": "resolve" if message.level == RECOVERY else "trigger",
+        }
+        if message.level != RECOVERY:
+            event["payload"] = {
+                "summary": message.title,
+                "source": message.cluster[:80] or message.namespace,
+                "severity": {PROBLEM: "critical", ATTENTION: "warning"}.get(message.level, "info"),
+                "timestamp": message.at,
+                "group": message.namespace,
+                "custom_details": message.fields(),
+            }
+            links = {"Run": message.run, "Report": message.report}
+            event["links"] = [{"href": url, "text": text} for text, url in links.items() if url.startswith("http")]
+        request("POST", f"{self._host.rstrip('/').removesuffix('/v2/enqueue')}/v2/enqueue", event)
+
+
+def request(method: str, url: str, document: dict[str, Any] | None = None) -> None:
+    """Send an HTTP request. Raise `NotSent` unless the response has a 2xx status."""
+    import requests
+
+    try:
+        with requests.request(method, url, json=document, timeout=TIMEOUT, stream=True) as response:
+            status = response.status_code
+    except (requests.RequestException, ValueError) as error:
+        raise NotSent("not a valid HTTP URL" if isinstance(error, ValueError) else "no connection") from None
+    if not 200 <= status <= 299:
+        raise NotSent(f"HTTP status {status}")

@@ -1,0 +1,96 @@
+"""Reads the Secret tiphys-notify and the notification keys of the ConfigMap tiphys-settings."""
+
+from __future__ import annotations
+
+import base64
+import hmac
+import re
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from steps.kube.client import Kube, Object
+
+NOTIFY_SECRET = "tiphys-notify"
+SETTINGS = "tiphys-settings"
+URLS_KEY, HEARTBEAT_KEY = "urls", "heartbeat-url"
+UI_SETTING, SUCCESSES_SETTING = "argo-ui-url", "notify-successes"
+RENAMED = f"secrets.tiphys.dev/{NOTIFY_SECRET}"
+"""Annotation of tiphys-settings in which the Helm chart records another name for the Secret."""
+
+_QUOTED = re.compile(r"""(["'])(.*?)\1\s*,?\s*(#.*)?""")
+
+
+@dataclass(frozen=True)
+class Destination:
+    """One line of the key `urls`.
+
+    Attributes:
+        id: Identifies the URL in the stored state. It is keyed with the Secret's UID, so that a reader of the state
+            cannot test guesses of a password.
+    """
+
+    line: int
+    id: str
+    url: str = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Settings:
+    """The notification settings of a namespace.
+
+    Attributes:
+        secret: Name of the Secret.
+        created: Creation time of the Secret, or an empty string if it does not exist.
+        ui: Address of the Argo UI without a trailing slash, or an empty string.
+        successes: Templates whose successful runs are reported, or ``on`` for all runbooks.
+    """
+
+    secret: str = NOTIFY_SECRET
+    created: str = ""
+    destinations: tuple[Destination, ...] = ()
+    heartbeat: str = field(default="", repr=False)
+    ui: str = ""
+    successes: frozenset[str] = frozenset()
+
+
+def read_settings(kube: Kube) -> Settings:
+    settings = kube.find("configmaps", SETTINGS) or {"metadata": {}}
+    secret_name = (settings["metadata"].get("annotations") or {}).get(RENAMED, NOTIFY_SECRET)
+    return parse(kube.find("secrets", secret_name), settings.get("data") or {}, secret_name)
+
+
+def parse(secret: Object | None, values: dict[str, str], name: str = NOTIFY_SECRET) -> Settings:
+    """Return the settings in the Secret, which may be absent, and in the `values` of tiphys-settings."""
+    if secret is None:
+        return Settings(name)
+    salt = str(secret["metadata"].get("uid", "")).encode()
+    destinations: dict[str, Destination] = {}
+    for number, url in _lines(secret, URLS_KEY):
+        destinations.setdefault(url, Destination(number, hmac.new(salt, url.encode(), "sha256").hexdigest()[:12], url))
+    ui = values.get(UI_SETTING, "").strip().rstrip("/")
+    successes = re.findall(r"[a-z0-9.-]+", values.get(SUCCESSES_SETTING, "").lower())
+    return Settings(
+        name,
+        created=str(secret["metadata"].get("creationTimestamp", "")),
+        destinations=tuple(destinations.values()),
+        heartbeat=next((url for _, url in _lines(secret, HEARTBEAT_KEY)), ""),
+        ui=f"https://{ui}" if ui and "://" not in ui else ui,
+        successes=frozenset("on" if word in ("true", "yes", "all") else word for word in successes),
+    )
+
+
+def _lines(secret: Object, key: str) -> list[tuple[int, str]]:
+    """Return the numbered URLs of a key, without blank lines, comments, quotes and YAML list markers."""
+    raw = base64.b64decode((secret.get("data") or {}).get(key) or "")
+    # Windows PowerShell writes files as UTF-16.
+    text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", errors="replace")
+    found = []
+    for number, written in enumerate(text.splitlines(), 1):
+        line = written.strip().removeprefix("- ").strip()
+        quoted = _QUOTED.fullmatch(line)
+        # A Slack URL can contain "#channel", so a comment must follow whitespace.
+        url = quoted[2] if quoted else re.sub(r"(^|\s+)#.*", "", line)
+        if url.strip():
+            found.append((number, url.strip()))
+    return found

@@ -1,0 +1,87 @@
+"""The steps `notify`, which reports on the run that it is part of, and `notify-test`."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from steps.declare import option, parameter, step
+from steps.errors import BadParameters, StepError
+from steps.parameters import NAMESPACE_NAME, OBJECT_NAME
+
+STATUS_VARIABLE = "TIPHYS_WORKFLOW_STATUS"
+"""Environment variable with Argo's ``workflow.status``. The Workflow's own phase is still Running during a hook."""
+
+
+@dataclass(frozen=True)
+class NotifyTestOutputs:
+    results: str = parameter("One line per destination, without its URL.", is_global=True)
+
+
+@step("notify")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the run.")
+@option("--workflow", required=True, type=OBJECT_NAME, help="Name of the run.")
+def notify(namespace: str, workflow: str) -> None:
+    """Report a run's failure, waiting approval or incident report to the destinations in the Secret tiphys-notify.
+
+    Without the Secret, the step does nothing. It always succeeds, because reap sends what it could not.
+    """
+    from steps.kube.client import connect
+    from steps.notify import delivery
+    from steps.notify.run import Run
+    from steps.notify.settings import read_settings
+    from steps.notify.sweep import contained
+
+    with contained():
+        kube = connect(namespace)
+        settings = read_settings(kube)
+        if not settings.destinations:
+            return
+        run = Run(kube.get("workflows", workflow), os.environ.get(STATUS_VARIABLE, ""))
+        # A game day reports on its drills.
+        if not run.game_day:
+            delivery.notify(kube, settings, datetime.now(UTC), lambda rules: rules.hook(run), backlog=False)
+
+
+@step("notify-test")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the Secret tiphys-notify.")
+@option("--workflow", required=True, type=OBJECT_NAME, help="Name of this run, which the message links to.")
+def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
+    """Send a test message to every destination, and request the heartbeat URL. Fail if one of them does not work."""
+    from steps.kube.client import connect
+    from steps.notify import delivery, senders, state
+    from steps.notify.message import INFORMATION
+    from steps.notify.run import Run
+    from steps.notify.settings import HEARTBEAT_KEY, URLS_KEY, read_settings
+    from steps.notify.wording import Wording
+
+    kube, now = connect(namespace), datetime.now(UTC)
+    settings = read_settings(kube)
+    if not settings.destinations and not settings.heartbeat:
+        problem = f"has no URL in its key {URLS_KEY}" if settings.created else "does not exist"
+        advice = f"kubectl -n {namespace} create secret generic {settings.secret} --from-file={URLS_KEY}=FILE"
+        text = f"The Secret {settings.secret} {problem}. Write one URL per line to a file, and run: {advice}"
+        raise BadParameters(text, NotifyTestOutputs(text))
+    # Real messages cannot be sent without the state.
+    state.update(kube, now, lambda _state: None)
+    message = Wording(namespace, settings.ui, state.stamp(now)).message(
+        Run({"metadata": {"name": workflow}}),
+        senders.TEST_KEY,
+        INFORMATION,
+        "test message",
+        "This destination receives the notifications of Tiphys.",
+    )
+    outcomes = delivery.send({destination: [message] for destination in settings.destinations})
+    results = {f"line {o.destination.line}{f' ({o.service})' if o.service else ''}": o.problem for o in outcomes}
+    if settings.heartbeat:
+        results[HEARTBEAT_KEY] = ""
+        try:
+            senders.request("GET", settings.heartbeat)
+        except senders.NotSent as error:
+            results[HEARTBEAT_KEY] = str(error)
+    lines = [f"failed  {name}: {problem}" if problem else f"sent    {name}" for name, problem in results.items()]
+    outputs = NotifyTestOutputs("\n".join(lines))
+    if failed := [name for name, problem in results.items() if problem]:
+        raise StepError(f"Not delivered: {', '.join(failed)}. Check the Secret {settings.secret}.", outputs)
+    return outputs

@@ -1,0 +1,112 @@
+"""The sweep, which reports what no hook saw and repeats failed deliveries. It runs in reap's pod."""
+
+from __future__ import annotations
+
+import functools
+import queue
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from steps.errors import StepError
+from steps.log import log
+from steps.notify import delivery, senders
+from steps.notify import state as stored
+from steps.notify.run import NOTIFY, TRIGGER_LABEL, Run, valid_name
+from steps.notify.settings import Settings, read_settings
+
+if TYPE_CHECKING:
+    from steps.kube.client import Kube, Object
+
+LIST_SECONDS = 20.0
+"""Time for which the sweep waits for the cleanup's list of runs. A second list would double reap's memory."""
+
+FINISH_SECONDS = 90.0
+"""Time for which reap waits for the sweep after the cleanup has ended."""
+
+_PART_OF = "app.kubernetes.io/part-of"
+
+
+@contextmanager
+def sweeping(kube: Kube) -> Iterator[Callable[[list[Object]], None]]:
+    """Run the sweep in a thread during the block, so that neither can delay or fail the other.
+
+    The heartbeat is sent if both succeed.
+
+    Yields:
+        A function with which the block shares its list of all runs.
+    """
+    shared: queue.SimpleQueue[list[Object] | None] = queue.SimpleQueue()
+    succeeded: list[Settings] = []
+
+    def list_runs() -> list[Object]:
+        try:
+            runs = shared.get(timeout=LIST_SECONDS)
+        except queue.Empty:
+            runs = None
+        return kube.all("workflows") if runs is None else runs
+
+    def work() -> None:
+        with contained():
+            succeeded.append(sweep(kube, list_runs))
+
+    thread = threading.Thread(target=work, name="sweep", daemon=True)
+    thread.start()
+    try:
+        yield shared.put
+    finally:
+        shared.put(None)
+        thread.join(FINISH_SECONDS)
+    if succeeded and succeeded[0].heartbeat:
+        try:
+            senders.request("GET", succeeded[0].heartbeat)
+            log("heartbeat-sent")
+        except senders.NotSent as error:
+            log("heartbeat-failed", why=str(error))
+
+
+@contextmanager
+def contained() -> Iterator[None]:
+    """Log any error from the block and continue. Only the messages of step errors are known to hold no URL."""
+    try:
+        yield
+    except Exception as error:
+        log("notifications-failed", why=str(error) if isinstance(error, StepError) else type(error).__name__)
+
+
+def sweep(kube: Kube, list_runs: Callable[[], Sequence[Object]], now: datetime | None = None) -> Settings:
+    """Evaluate all runs, deliver every queued message, and return the settings that were used."""
+    settings = read_settings(kube)
+    if not settings.destinations:
+        _skip_history(kube, now or datetime.now(UTC))
+        return settings
+
+    @functools.cache
+    def is_our_template(name: str) -> bool:
+        template = kube.find("workflowtemplates", name) if valid_name(name) else None
+        return template is not None and _is_labelled(template)
+
+    def is_ours(run: Run) -> bool:
+        # An invalid or pending run may have no stored spec.
+        templates = (run.status.get("storedWorkflowTemplateSpec") or run.spec).get("templates") or []
+        if TRIGGER_LABEL in run.labels or _is_labelled(run.workflow):
+            return True
+        if templates:
+            return any(item.get("name") == NOTIFY or _is_labelled(item) for item in templates)
+        return is_our_template(run.template)
+
+    runs = list(filter(is_ours, map(Run, list_runs())))
+    delivery.notify(kube, settings, now or datetime.now(UTC), lambda rules: rules.sweep(runs), backlog=True)
+    return settings
+
+
+def _is_labelled(item: Object) -> bool:
+    return bool(((item.get("metadata") or {}).get("labels") or {}).get(_PART_OF) == "tiphys")
+
+
+def _skip_history(kube: Kube, now: datetime) -> None:
+    """If notifications were on before, make sure that turning them on again does not report the time in between."""
+    if (kube.find("configmaps", stored.STATE_CONFIGMAP) or {}).get("data"):
+        stored.update(kube, now, lambda state: setattr(state, "since", ""))

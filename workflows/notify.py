@@ -1,0 +1,95 @@
+"""Adds the `notify` step to a WorkflowTemplate, so that a failed run reports itself.
+
+Argo starts an exit handler only after all lifecycle hooks have finished (`operate` in workflow/controller/operator.go).
+A hook would therefore delay an undo. A template without an exit handler gets a hook, and a template with one gets the
+step at the end of that handler.
+"""
+
+from __future__ import annotations
+
+from hera.workflows.models import (
+    Arguments,
+    ContinueOn,
+    EnvVar,
+    IntOrString,
+    LifecycleHook,
+    ParallelSteps,
+    Parameter,
+    Template,
+    WorkflowSpec,
+    WorkflowStep,
+)
+
+from steps import template_version
+from steps.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, NOTIFY, TEST_TEMPLATE, TRIGGER_LABEL
+from steps.notify.step import STATUS_VARIABLE, notify
+from workflows.overrides import AFTER_FAILURE
+from workflows.pack import IMAGE, container
+
+ACCOUNT = "tiphys-notify"
+HOOK = f"{NOTIFY}-hook"
+
+DEADLINE_SECONDS = 120
+"""Deadline of the pod, including its image pull. The run keeps its mutex until the pod has ended."""
+
+HAS_FAILED = "workflow.status == 'Failed' || workflow.status == 'Error'"
+
+# Argo fails a run whose hook expression cannot be evaluated, so this one uses no variable that can be absent.
+_IS_AUTOMATIC_REPORT = (
+    "workflow.status == 'Succeeded' && "
+    f"""workflow.labels.json matches '"{TRIGGER_LABEL}":"({"|".join(INCIDENT_TRIGGERS)})"'"""
+)
+
+
+def add_notifications(name: str, spec: WorkflowSpec) -> None:
+    """Make the WorkflowTemplate `name` report its failures and approval forms."""
+    # Hera adds the container to the template itself if the template is built inside its `with` block.
+    templates = [template for template in spec.templates or [] if template.name != NOTIFY]
+    if name == TEST_TEMPLATE or not templates:
+        return
+    forms = {template.name for template in templates if template.suspend and template.outputs}
+    for template in templates:
+        for group in template.steps or []:
+            # A step with a condition may be skipped, and the run then succeeds without waiting.
+            if any(step.template in forms and not step.when for step in group.root):
+                group.root.append(_step())
+    handler = next((template for template in templates if template.name == spec.on_exit), None)
+    if handler is not None and handler.steps:
+        handler.steps.append(ParallelSteps(root=[_step(AFTER_FAILURE)]))
+    elif handler is not None:
+        templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_call(handler, spec), _step(AFTER_FAILURE)])]))
+        spec.on_exit = HOOK
+    else:
+        # Argo copies an error in the hook's own template to the run, but not an error in one of its steps.
+        templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_step()])]))
+        expression = f"{HAS_FAILED} || ({_IS_AUTOMATIC_REPORT})" if name == INCIDENT_TEMPLATE else HAS_FAILED
+        spec.hooks = {**(spec.hooks or {}), "notify": LifecycleHook(template=HOOK, expression=expression)}
+    spec.templates = [*templates, _container(templates)]
+
+
+def _step(when: str | None = None) -> WorkflowStep:
+    return WorkflowStep(name=NOTIFY, template=NOTIFY, when=when, continue_on=ContinueOn(failed=True, error=True))
+
+
+def _call(handler: Template, spec: WorkflowSpec) -> WorkflowStep:
+    """Return a step that runs `handler` with the workflow's parameters, as Argo runs an exit handler."""
+    known = {each.name for each in (spec.arguments and spec.arguments.parameters) or []}
+    inputs = [each.name for each in (handler.inputs and handler.inputs.parameters) or [] if each.name in known]
+    values = [Parameter(name=each, value=f"{{{{workflow.parameters.{each}}}}}") for each in inputs]
+    return WorkflowStep(name=handler.name, template=handler.name, arguments=Arguments(parameters=values or None))
+
+
+def _container(templates: list[Template]) -> Template:
+    """Return the step's template. It uses the runbook's own step image, which may be in a private registry."""
+    images = [
+        template.container.image
+        for template in templates
+        if template.container and template_version.VARIABLE in [each.name for each in template.container.env or []]
+    ]
+    step = container(notify, retry_when=None, timeout=f"{DEADLINE_SECONDS}s", image=next(iter(images), None) or IMAGE)
+    step.name, step.service_account_name = NOTIFY, ACCOUNT
+    assert isinstance(step.env, list)
+    step.env.append(EnvVar(name=STATUS_VARIABLE, value="{{workflow.status}}"))
+    template = step._build_template()
+    template.active_deadline_seconds = IntOrString(root=DEADLINE_SECONDS)
+    return template

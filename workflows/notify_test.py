@@ -1,0 +1,27 @@
+"""Sends a test notification. `tiphys notify test` runs this template."""
+
+from __future__ import annotations
+
+from hera.workflows import WorkflowTemplate
+
+from steps.notify.run import TEST_TEMPLATE
+from steps.notify.step import notify_test
+from workflows.notify import ACCOUNT, DEADLINE_SECONDS
+from workflows.pack import container, runbook
+
+
+def build() -> WorkflowTemplate:
+    """Return the template. Its pod has the same account and labels as the pods that send real messages."""
+    with runbook(
+        TEST_TEMPLATE,
+        title="Test notifications",
+        summary="Sends a test message to every destination.",
+        description="Sends a test message to every destination in the Secret `tiphys-notify`.",
+        parameters=[],
+        mutex=None,
+        limited=False,
+        service_account=ACCOUNT,
+    ) as template:
+        template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
+        container(notify_test, retry_when=None, timeout=f"{DEADLINE_SECONDS}s")
+    return template
