@@ -1,0 +1,48 @@
+"""``tiphys notify``: test the destinations of notifications."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from tiphys.commands.runs import cluster_options
+from tiphys.runs.api import Cluster
+
+
+@click.group()
+def notify() -> None:
+    """Test notifications."""
+
+
+@notify.command()
+@click.option(
+    "--timeout", type=click.FloatRange(min=0), default=180, show_default=True, help="Maximum time to wait, in seconds."
+)
+@cluster_options
+def test(cluster: Cluster, timeout: float) -> None:
+    """Send a test message to every destination.
+
+    The message is sent from a pod in the cluster with the Secret tiphys-notify, as real messages are. The command
+    prints one line per destination, and exits with 1 if one of them failed.
+    """
+    from steps.kube.workflows import instance_labels, is_over, outputs_of, phase_of
+    from steps.notify.run import TEST_TEMPLATE, TRIGGER_LABEL, Run
+    from steps.polling import poll
+    from tiphys.runs.arguments import workflow
+    from tiphys.runs.errors import ToolError
+
+    labels = {TRIGGER_LABEL: "submit", **instance_labels(cluster.template(TEST_TEMPLATE))}
+    run = cluster.create_workflow(workflow(TEST_TEMPLATE, {}, name=None, labels=labels))
+    name = run["metadata"]["name"]
+    click.echo(f"Sending from the run {name} ...", err=True)
+    for _ in poll(timeout, interval=0.5):
+        if is_over(run := cluster.workflow(name)):
+            break
+    else:
+        raise ToolError(f"{name} has not ended within {timeout:g} s; follow it with `tiphys wait {name}`")
+    if not (results := outputs_of(run).get("results")):
+        why = " ".join(failure.reason for failure in Run(run).failures) or run["status"].get("message", "")
+        raise ToolError(f"the test did not run: {why} See `tiphys logs {name}`")
+    click.echo(results)
+    sys.exit(0 if phase_of(run) == "Succeeded" else 1)
