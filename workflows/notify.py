@@ -11,7 +11,6 @@ from hera.workflows.models import (
     Arguments,
     ContinueOn,
     EnvVar,
-    IntOrString,
     LifecycleHook,
     ParallelSteps,
     Parameter,
@@ -90,6 +89,4 @@ def _container(templates: list[Template]) -> Template:
     step.name, step.service_account_name = NOTIFY, ACCOUNT
     assert isinstance(step.env, list)
     step.env.append(EnvVar(name=STATUS_VARIABLE, value="{{workflow.status}}"))
-    template = step._build_template()
-    template.active_deadline_seconds = IntOrString(root=DEADLINE_SECONDS)
-    return template
+    return step._build_template()

@@ -51,12 +51,11 @@ class Rules:
 
     def sweep(self, runs: Sequence[Run]) -> None:
         """Evaluate all runs of the namespace."""
-        ended = [run for run in runs if run.finished and run.finished >= self.state.since]
-        game_days = {run.name for run in runs}
+        due = _due_times(runs)
+        ended = [run for run in runs if due[run.id] and due[run.id] >= self.state.since]
+        failures = [run for run in ended if run.has_failed]
         for run in sorted(ended, key=lambda run: (run.finished, run.created)):
-            # A game day reports the failures of its drills, unless it was deleted.
-            if not (run.game_day in game_days and run.has_failed):
-                self._ended(run, [other for other in ended if other.finished > run.finished])
+            self._ended(run, failures)
         active = [run for run in runs if not run.finished]
         waiting = {self._approval(run) for run in active} | {self._stuck(run) for run in active}
         for key, condition in list(self.state.conditions.items()):
@@ -72,7 +71,7 @@ class Rules:
                 if started and started[-1] <= self._ago(STEADY):
                     self._recover(run, stamp(self.now))
         self.state.since = max(self.state.since, self._ago(LOOK_BACK))
-        relevant = {run.id for run in runs if not run.finished or run.finished >= self.state.since}
+        relevant = {run.id for run in runs if not run.finished or due[run.id] >= self.state.since}
         recent = self._ago(timedelta(minutes=10))
         self.state.seen = {key: at for key, at in self.state.seen.items() if key[:12] in relevant or at >= recent}
 
@@ -89,7 +88,7 @@ class Rules:
         condition.told = stamp(self.now)
         self.messages.append(message)
 
-    def _ended(self, run: Run, later: Sequence[Run]) -> None:
+    def _ended(self, run: Run, failures: Sequence[Run]) -> None:
         # A hook may see a run succeed whose exit handler fails afterwards.
         seen = f"{run.id}!" if run.has_failed else run.id
         if seen in self.state.seen or run.template == TEST_TEMPLATE:
@@ -102,7 +101,8 @@ class Rules:
             self._failed(run, at)
             return
         # A success between two failures is not a recovery.
-        if any(other.has_failed and other.key("failed") == run.key("failed") for other in later if not has_findings):
+        later = {other.key("failed") for other in failures if other.finished > at}
+        if run.key("failed") in later and not has_findings:
             return
         has_recovered = self._recover(run, at)
         if run.template == INCIDENT_TEMPLATE and run.labels.get(TRIGGER_LABEL) in INCIDENT_TRIGGERS:
@@ -218,6 +218,19 @@ class Rules:
         message = self.wording.message(run, key, RECOVERY, f"{title} is no longer {state}", what, **fields)
         # The message about the failure already says that the wait is over.
         self.messages.append(replace(message, silent=run is not None and run.has_failed))
+
+
+def _due_times(runs: Sequence[Run]) -> dict[str, str]:
+    """Return the time from which each run's result can be reported, by ID, or an empty string if it cannot.
+
+    A game day that fails speaks for its drills. A failed drill is reported itself if its game day passes or is deleted.
+    """
+    by_name = {run.name: run for run in runs}
+    due = {run.id: run.finished for run in runs}
+    for run in runs:
+        if run.has_failed and run.finished and (game_day := by_name.get(run.game_day)):
+            due[run.id] = "" if game_day.has_failed else game_day.finished
+    return due
 
 
 def _is_pause(run: Run, node: dict[str, object]) -> bool:

@@ -144,12 +144,16 @@ def test_failures_are_reported_after_reap_was_down_for_a_day():
     assert namespace.sweep(1500, workflow("b", minute=10)) == ["backup on demo failed"]
 
 
-def test_game_day_speaks_for_its_drills_unless_it_was_deleted():
+def test_game_day_speaks_for_its_drills_unless_it_passes_or_is_deleted():
     labels = {"tiphys.dev/trigger": "game-day", "tiphys.dev/game-day": "day"}
     drill = workflow("day-1", template="failover-drill", labels=labels)
     asking = workflow("day-2", "Running", template="failover-drill", labels=labels, node=FORM)
     assert Namespace().sweep(5, drill, asking, workflow("day", template="game-day")) == ["game-day on demo failed"]
     assert Namespace().sweep(5, drill) == ["failover-drill on demo failed"]
+    namespace, passed = Namespace(), workflow("day", "Succeeded", 200, template="game-day")
+    assert namespace.sweep(195, drill, workflow("day", "Running", template="game-day")) == []
+    assert namespace.sweep(205, drill, passed) == ["failover-drill on demo failed"]
+    assert namespace.sweep(230, drill, passed) == namespace.sweep(235, drill, passed) == []
 
 
 def test_only_new_critical_findings_and_their_end_are_reported():

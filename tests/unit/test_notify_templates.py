@@ -43,7 +43,7 @@ def test_notify_step_is_not_retried_and_does_not_change_the_result(end):
     run = play("backup", {"backup": End(2), "notify": end}, {"retryStrategy": RETRY}).wait(60)
     assert (run.phase, steps_of(run)) == ("Failed", ["backup", "notify"])
     pod = list(run.pods.values())[-1].pod["spec"]
-    assert pod["serviceAccountName"] == "tiphys-notify"
+    assert pod["serviceAccountName"] == "tiphys-notify" and pod["activeDeadlineSeconds"] <= 120
     assert {"name": "TIPHYS_WORKFLOW_STATUS", "value": "Failed"} in pod["containers"][0]["env"]
 
 
