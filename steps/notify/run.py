@@ -115,7 +115,7 @@ class Run:
 
     @property
     def runbook(self) -> str:
-        """Name of what ran. A schedule and a manual run of its template have the same name, if there is only one."""
+        """Name of the runbook. A schedule and a manual run of its template have the same name, if there is only one."""
         if self.template == "start-for-clusters":
             return f"schedule for {valid_name(self.parameters.get('template', ''))}".strip()
         name = self.template.removesuffix("-once") or self.schedule or str(self.spec.get("entrypoint") or "")
@@ -123,7 +123,7 @@ class Run:
 
     @property
     def subject(self) -> str:
-        """What ran, in enough detail that a later success of the same subject means a recovery."""
+        """The runbook, in enough detail that a later success of the same subject means a recovery."""
         is_dry = self.parameters.get("dry-run", "").strip().lower() in ("true", "yes", "on", "1")
         details = ", ".join(filter(None, [valid_name(self.parameters.get("fault", "")), "dry run" if is_dry else ""]))
         return f"{self.runbook} ({details})" if details else self.runbook

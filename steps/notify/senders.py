@@ -9,6 +9,7 @@ import hashlib
 import logging
 import re
 import threading
+from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import parse_qs, unquote, urlsplit
@@ -92,10 +93,11 @@ class Apprise:
 
     def _body(self, message: Message) -> str:
         """Shorten the free text until the body fits, because Apprise would cut off the links at its end."""
-        from apprise.conversion import text_to_markdown
+        from apprise import conversion
 
+        escape: Callable[[str], str] = conversion.text_to_markdown
         limit, body = MAX_FIELD, message.body()
-        while limit > 80 and len(text_to_markdown(body)) > self._plugin.body_maxlen - len(message.title):
+        while limit > 80 and len(escape(body)) > self._plugin.body_maxlen - len(message.title):
             limit -= 40
             body = message.body(limit)
         is_chat = self.service not in ("JSON", "XML", "Form", "E-Mail")

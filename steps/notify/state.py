@@ -1,4 +1,4 @@
-"""What has been reported and what remains to be delivered, stored in the ConfigMap tiphys-notify-state.
+"""Reported problems and undelivered messages, stored in the ConfigMap tiphys-notify-state.
 
 Messages are stored whole, so they outlive their Workflow. Every part of the state has a size limit.
 """

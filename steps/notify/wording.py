@@ -22,7 +22,7 @@ _ADVICE = {
     40: "Check the objects that the error lists before you use the restored data.",
     75: "A dependency stayed unavailable through all retries. Start the run again when it is back.",
 }
-"""What to do after each exit code of :mod:`steps.errors`."""
+"""Advice for each exit code of :mod:`steps.errors`."""
 
 
 @dataclass(frozen=True)
