@@ -54,6 +54,8 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "Collect the evidence of a failure and report its cause.",
     ),
     "load-sample-data": ("steps.load_sample_data.step:load_sample_data", "Fill a cluster with sample rows."),
+    "notify": ("steps.notify.step:notify", "Report a run's failure or waiting approval."),
+    "notify-test": ("steps.notify.step:notify_test", "Send a test message to every destination."),
     "prune-backups": ("steps.prune_backups.step:prune_backups", "Delete the backups that no retention rule keeps."),
     "reap": ("steps.reap.step:reap", "Clean up after interrupted runs."),
     "rebuild-member": ("steps.rebuild_member.step:rebuild_member", "Replace a secondary's data with the group's."),

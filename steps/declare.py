@@ -43,7 +43,7 @@ SCRATCH_VOLUME = "tiphys-scratch"
 """Name of the emptyDir volume mounted at /tmp in a step's pod."""
 INTERNAL = ("namespace", "workflow")
 """Options that are filled in from the workflow's metadata and are never template parameters."""
-TERMINATION_LOG = Path("/dev/termination-log")
+TERMINATION_LOG = Path(os.environ.get("STEP_TERMINATION_LOG", "/dev/termination-log"))
 """File that the kubelet mounts into each container. Argo shows its content as the message of a failed step."""
 MAX_REASON_LENGTH = 1000
 """Maximum length of a termination message. The kubelet keeps only the last 4,096 bytes, which would drop the cause."""

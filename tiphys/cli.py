@@ -34,6 +34,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "logs": (RUNS, "Show the logs of a run."),
     "report": (RUNS, "Download the report of a run."),
     "undelivered": ("tiphys.commands.undelivered", "List accepted events that did not start a run."),
+    "notify": ("tiphys.commands.notify", "Test notifications."),
     "clusters": ("tiphys.commands.clusters", "List clusters with their health, backups and drills."),
     "backups": (BACKUPS, "List backups, or show one."),
     "binlogs": ("tiphys.commands.binlogs", "Search, check or export the binlog archive."),

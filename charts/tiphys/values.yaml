@@ -20,6 +20,10 @@ backupKey:
   # The Secret with the encryption key. Backups are encrypted only if this Secret exists.
   existingSecret: tiphys-backup-key
 
+notifications:
+  # The Secret with the keys urls and heartbeat-url. Notifications are sent only if this Secret exists.
+  existingSecret: tiphys-notify
+
 # Argo uploads reports itself, and cannot read the bucket's address from a Secret. Repeat it here.
 artifactRepository:
   # Without a bucket, Argo uses its default artifact repository.

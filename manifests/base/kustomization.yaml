@@ -7,6 +7,7 @@ resources:
   - drills.yaml
   - eventbus.yaml
   - namespace.yaml
+  - notify-state.yaml
   - roles.yaml
   - service-accounts.yaml
   - settings.yaml
@@ -27,6 +28,7 @@ resources:
   - workflows/load-sample-data.yaml
   - workflows/nightly-backup.yaml
   - workflows/node-drain-drill.yaml
+  - workflows/notify-test.yaml
   - workflows/prune-backups.yaml
   - workflows/reap-once.yaml
   - workflows/reap.yaml

@@ -411,6 +411,34 @@ rules:
     resources: ["cronworkflows"]
     resourceNames: ["schedule-binlogs"]
     verbs: ["get", "patch"]
+  # reap reports an invalid run only if its template belongs to Tiphys.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflowtemplates"]
+    verbs: ["get"]
+---
+# The notify step reads its own run and the destinations, and records what it has sent.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-notify
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["secrets"]
+    resourceNames: ["tiphys-notify"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-settings"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-notify-state"]
+    verbs: ["get", "patch"]
 ---
 # node-drain-drill needs these in addition to the runbook role, because a node's pods can be in any namespace. Anyone
 # who can start this drill can drain any node that hosts a server of a cluster labelled tiphys.dev/drills=allowed.
@@ -595,6 +623,28 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: tiphys-rebuilds
+    namespace: tiphys
+  - kind: ServiceAccount
+    name: tiphys-notify
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-notify
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-notify
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-notify
+    namespace: tiphys
+  # reap sends the notifications that no run has sent itself.
+  - kind: ServiceAccount
+    name: tiphys-reap
     namespace: tiphys
 ---
 apiVersion: rbac.authorization.k8s.io/v1

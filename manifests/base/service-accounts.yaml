@@ -26,6 +26,15 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
+# For the step with which a run reports its own failure.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-notify
+  namespace: tiphys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+---
 # For archive-binlogs, which only reads.
 apiVersion: v1
 kind: ServiceAccount

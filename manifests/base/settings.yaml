@@ -14,6 +14,8 @@ data:
   # Maximum number of concurrent runbook runs. Further runs wait.
   max-concurrent-runs: "4"
   # Add mysql-tls-verify: "on" to verify MySQL's certificates against each cluster's own CA (docs/gitops.md).
+  # For notifications (docs/notifications.md), add argo-ui-url: "https://argo.example.com" to get links, and
+  # notify-successes: "on" or a list of templates to report successful runs too.
   # S3 options for backups and reports (docs/s3.md). The endpoint and keys are in the Secret tiphys-s3.
   # Path-style URLs: on, off, or auto (on for a custom endpoint, off for AWS).
   s3-path-style: "auto"

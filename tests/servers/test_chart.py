@@ -25,6 +25,7 @@ CUSTOM = f"""
 image: {{repository: "registry.example.com:5000/dba/step", tag: 20261226, digest: "{DIGEST}"}}
 imagePullSecrets: [first, {{name: second}}]
 s3: {{existingSecret: team-s3}}
+notifications: {{existingSecret: team-notify}}
 backupKey: {{existingSecret: "123"}}
 events: {{enabled: true, existingSecret: tiphys-s3}}
 artifactRepository: {{bucket: reports, useSDKCreds: true, useCABundle: true}}
@@ -157,6 +158,10 @@ def test_existing_secrets_replace_every_reference(custom: Objects) -> None:
     assert {name for name, _ in references} == {"team-s3", "123"}
     assert {("team-s3", "secretKey"), ("123", "key")} <= references
     assert {item["name"] for item in values_at(objects, "authSecret")} == {"tiphys-s3"}
+    (rule,) = [rule for rule in custom["Role", "tiphys-notify"]["rules"] if rule["resources"] == ["secrets"]]
+    assert rule["resourceNames"] == ["team-notify"]
+    annotations = custom["ConfigMap", "tiphys-settings"]["metadata"]["annotations"]
+    assert annotations["secrets.tiphys.dev/tiphys-notify"] == "team-notify"
 
 
 def test_tool_finds_renamed_secrets(custom: Objects, own_api: ApiServer) -> None:

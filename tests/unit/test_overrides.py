@@ -87,7 +87,7 @@ def test_a_temporary_failure_is_retried_whatever_the_default_policy():
     run = play("backup", {"backup": End(75)}, defaults)
     for _ in range(5):
         run.wait(60)
-    assert run.phase == "Failed" and started(run) == ["backup"] * 4
+    assert run.phase == "Failed" and started(run) == ["backup"] * 4 + ["notify"]
 
 
 @pytest.mark.parametrize(("name", "values"), [("restore", {"backup": "b"}), ("archive-binlogs", {})])
@@ -119,6 +119,7 @@ def test_steps_below_retry_nodes_are_shown_once_and_in_place():
         (1, "drill-undo", "Succeeded"),
         (1, "drill-late-report", "Succeeded"),
         (1, "drill-undo-again", "Skipped"),
+        (1, "tiphys-notify", "Succeeded"),
     ]
     assert "drill-report: main: Error (exit code 20)" in str(tree(run, {}).label)
     assert [name for name, _, _ in steps_with_pods(run, "drill-measure")] == ["drill-measure"]

@@ -44,7 +44,7 @@ def test_verification_does_not_take_the_cluster_mutex(spec: dict[str, Any]) -> N
 
 def test_exit_handler_removes_scratch_cluster_and_reports_failed_runs(spec: dict[str, Any]) -> None:
     found = templates(spec)
-    ((remove, late),) = found[spec["onExit"]]["steps"]
+    (remove, late), _notify = found[spec["onExit"]]["steps"]
     assert remove["template"] == "verify-remove" and "when" not in remove
     assert late["when"] == "{{workflow.status}} != Succeeded"
 
@@ -68,7 +68,7 @@ def test_outputs_are_global_and_steps_get_only_the_secrets_they_need(spec: dict[
         if "container" in template
     }
     with_s3 = {name for name, env in variables.items() if "S3_BUCKET" in env}
-    assert with_s3 == set(variables) - {"verify-scratch", "verify-remove"}
+    assert with_s3 == set(variables) - {"verify-scratch", "verify-remove", "tiphys-notify"}
     with_key = {name for name, env in variables.items() if "TIPHYS_BACKUP_KEY" in env}
     assert with_key == {"verify-prepare", "verify-restore", "verify-checks", "verify-replay"}
 

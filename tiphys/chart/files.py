@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from importlib.metadata import version
 from typing import Any
 
+from steps.notify.settings import NOTIFY_SECRET
 from tiphys.chart import schema
 from tiphys.install import images, kustomize, parts, shared_bus
 
@@ -74,6 +75,9 @@ def _metadata() -> Object:
 
 def _with_placeholders(node: Any, key: str = "") -> Any:
     """Return a copy with placeholders for the step image and the Secret names."""
+    if isinstance(node, dict) and node.get("resources") == ["secrets"] and node.get("resourceNames") == [NOTIFY_SECRET]:
+        # An account and a role have the same name as this Secret. The step finds its name through tiphys-settings.
+        return {**node, "resourceNames": ["@NOTIFY_SECRET@"]}
     if isinstance(node, dict):
         return {name: _with_placeholders(child, name) for name, child in node.items()}
     if isinstance(node, list):

@@ -51,6 +51,7 @@ def values_schema(objects: list[Object]) -> Object:
         },
         "s3": _fields(existingSecret=_matching(_OBJECT_NAME)),
         "backupKey": _fields(existingSecret=_matching(_OBJECT_NAME)),
+        "notifications": _fields(existingSecret=_matching(_OBJECT_NAME)),
         "artifactRepository": _fields(
             bucket=_empty_or("[A-Za-z0-9][A-Za-z0-9._-]{1,61}[A-Za-z0-9]"),
             endpoint=_empty_or(r"https?://[^/@?#\s]+/?"),

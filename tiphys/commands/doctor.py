@@ -99,7 +99,17 @@ def _examine(
     """Check the existing installation, or the one that an install with these options would create."""
     from itertools import chain
 
-    from tiphys.install import check_argo, check_parts, check_step_image, existing, instance, pack, plan, selection
+    from tiphys.install import (
+        check_argo,
+        check_notifications,
+        check_parts,
+        check_step_image,
+        existing,
+        instance,
+        pack,
+        plan,
+        selection,
+    )
     from tiphys.install import doctor as checks
 
     found = existing.read(kube)
@@ -127,6 +137,7 @@ def _examine(
         check_parts.check(kube, found, events=options.events),
         check_argo.check_installed(found.objects, options.instance_id),
         check_image(),
+        map(check_notifications.check, [kube]),
     )
     return (
         check_parts.for_helm(item) if found.helm_release else item.for_namespace(kube.namespace) for item in results

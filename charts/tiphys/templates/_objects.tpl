@@ -6,6 +6,7 @@
     | replace "@IMAGE@" (include "tiphys.image" .root)
     | replace "@S3_SECRET@" $values.s3.existingSecret
     | replace "@BACKUP_KEY_SECRET@" $values.backupKey.existingSecret
+    | replace "@NOTIFY_SECRET@" (dig "notifications" "existingSecret" "tiphys-notify" $values.AsMap)
     | replace "@WEBHOOK_SECRET@" (include "tiphys.webhookSecret" .root)
     | replace "@EVENTS_NAMESPACE@" ($values.events.namespace | default "")
     | replace "@TEAM@" (include "tiphys.team" .root) }}
@@ -107,6 +108,7 @@
   {{- include "tiphys.add" (list .object "data" $values.settings) }}
   {{- /* The tiphys command finds renamed Secrets through these annotations (tiphys/runs/secret_names.py). */}}
   {{- $secrets := dict "tiphys-s3" $values.s3 "tiphys-backup-key" $values.backupKey "tiphys-webhook" $values.events }}
+  {{- $_ := set $secrets "tiphys-notify" ($values.notifications | default dict) }}
   {{- range $default, $value := $secrets }}
     {{- if and $value.existingSecret (ne $value.existingSecret $default) }}
       {{- $annotation := dict (print "secrets.tiphys.dev/" $default) $value.existingSecret }}

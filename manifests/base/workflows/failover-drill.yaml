@@ -1089,6 +1089,11 @@ spec:
       steps:
         - - name: form
             template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
         - - name: answer
             arguments:
               parameters:
@@ -1181,6 +1186,12 @@ spec:
                   value: '{{workflow.parameters.keep-ledger}}'
             template: drill-undo
             when: '{{workflow.status}} == Succeeded && {{steps.drill-undo.status}} != Succeeded && {{steps.drill-undo.status}} != Skipped'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
     - name: failover-drill
       retryStrategy:
         backoff:
@@ -1213,6 +1224,60 @@ spec:
         - - name: drill
             template: drill
             when: '{{steps.drill-preflight.outputs.parameters.go}} == true'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
   volumes:
     - name: tiphys-scratch
       emptyDir: {}

@@ -80,7 +80,9 @@ async def collect(kube: Any, pod: Json, folder: Path, report: Tell = log_only) -
                 "artifact-upload-failed", extra={"pod": meta["name"], "artifact": artifact["name"], "error": str(error)}
             )
             problem = problem or f"output artifact '{artifact['name']}' could not be uploaded: {error}"
-    return PodOutputs(values, tuple(stored), problem)
+    termination_log = {"name": "reason", "valueFrom": {"path": "/dev/termination-log"}}
+    reason = read_parameters(root, {"parameters": [termination_log]}, False)[0].get("reason", "")
+    return PodOutputs(values, tuple(stored), problem, reason)
 
 
 async def _store(kube: Any, namespace: str, root: Path, artifact: Json, report: Tell) -> bool:

@@ -119,11 +119,13 @@ class PodOutputs:
         parameters: Output parameter values by name.
         artifacts: Uploaded artifacts, in the format of the node's status.
         problem: Reason why a required output could not be collected, or an empty string on success.
+        reason: The step's termination message. On a cluster, the kubelet puts it into the pod's status.
     """
 
     parameters: Mapping[str, str] = field(default_factory=dict)
     artifacts: tuple[Json, ...] = ()
     problem: str = ""
+    reason: str = ""
 
 
 @dataclass

@@ -115,8 +115,8 @@ def end_of(view: PodView) -> tuple[str, str]:
             f"{status.get('reason') or 'no reason given'}"
         )
     message = f"main: {terminated.get('reason') or 'Error'} (exit code {terminated.get('exitCode')})"
-    if terminated.get("message"):
-        message = f"{message}: {terminated['message']}"
+    if reason := terminated.get("message") or (view.collected and view.collected.reason):
+        message = f"{message}: {reason}"
     return "Failed", message
 
 

@@ -122,7 +122,10 @@ _SPEC = {
     "templateDefaults": {**_TEMPLATE, "name": ANY},
     "serviceAccountName": ANY,
     "onExit": TEXT,
-    "hooks": {"exit": {"template": TEXT, "templateRef": _TEMPLATE_REF, "arguments": _ARGUMENTS}},
+    "hooks": {
+        "exit": {"template": TEXT, "templateRef": _TEMPLATE_REF, "arguments": _ARGUMENTS},
+        "notify": {"template": NAME, "expression": NAME},
+    },
     "activeDeadlineSeconds": ANY,
     "parallelism": ANY,
     "priority": ANY,

@@ -97,6 +97,9 @@ def _step(container: Mapping[str, Any], pod: Mapping[str, Any], home: Path) -> L
     folders = {"STEP_OUTPUTS": root / "tmp/outputs", "STEP_INPUTS": root / "tmp/inputs", "TMPDIR": root / "tmp"}
     for folder in folders.values():
         folder.mkdir(parents=True, exist_ok=True)
+    termination_log = root / "dev/termination-log"
+    termination_log.parent.mkdir(exist_ok=True)
+    termination_log.write_text("")
     argv = [*(container["command"] or ["step"]), *container["args"]]
     if argv[0] == "step":
         argv[0] = step_program()
@@ -104,5 +107,6 @@ def _step(container: Mapping[str, Any], pod: Mapping[str, Any], home: Path) -> L
         "KUBECONFIG": str(Settings.load(home).kubeconfig),
         "KUBERNETES_NAMESPACE": pod["metadata"]["namespace"],
         "POD_NAME": pod["metadata"]["name"],
+        "STEP_TERMINATION_LOG": str(termination_log),
     }
     return Launch(argv, env)

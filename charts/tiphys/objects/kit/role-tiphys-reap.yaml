@@ -31,3 +31,9 @@ rules:
     verbs:
       - get
       - patch
+  - apiGroups:
+      - argoproj.io
+    resources:
+      - workflowtemplates
+    verbs:
+      - get

@@ -14,3 +14,6 @@ subjects:
   - kind: ServiceAccount
     name: tiphys-rebuilds
     namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
+    name: tiphys-notify
+    namespace: '@NAMESPACE@'

@@ -4,7 +4,8 @@
 # Steps accept connections only from MySQL servers, on the port where restore and verify-backup serve the binlog
 # archive. They can connect to DNS, to MySQL (including its admin port) and Router in this namespace, to the API server,
 # and to S3. The addresses of the last two vary, so they are allowed by port: 443 and 6443 for the API server, and 80,
-# 443, 7070 and 9000 for S3. `tiphys install` adds the port of your S3 server.
+# 443, 7070 and 9000 for S3. `tiphys install` adds the port of your S3 server. Notifications use 443, or 25, 465 and
+# 587 for e-mail. Add the port of any other destination.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -53,6 +54,13 @@ spec:
         - port: 7070
           protocol: TCP
         - port: 9000
+          protocol: TCP
+    - ports:
+        - port: 25
+          protocol: TCP
+        - port: 465
+          protocol: TCP
+        - port: 587
           protocol: TCP
 ---
 # The webhook accepts connections from the whole cluster, so that an ingress controller can reach it. Requests are

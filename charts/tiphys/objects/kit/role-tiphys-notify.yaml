@@ -1,0 +1,40 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-notify
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+rules:
+  - apiGroups:
+      - argoproj.io
+    resources:
+      - workflows
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resourceNames:
+      - '@NOTIFY_SECRET@'
+    resources:
+      - secrets
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-settings
+    resources:
+      - configmaps
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-notify-state
+    resources:
+      - configmaps
+    verbs:
+      - get
+      - patch

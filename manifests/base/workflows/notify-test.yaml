@@ -1,0 +1,88 @@
+# Rendered by `tiphys render` from workflows/notify_test.py; change that file, not this one.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: notify-test
+  annotations:
+    tiphys.dev/about: Sends a test message to every destination in the Secret `tiphys-notify`.
+    workflows.argoproj.io/description: Sends a test message to every destination.
+    workflows.argoproj.io/title: Test notifications
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/internal: "true"
+spec:
+  activeDeadlineSeconds: 315360000
+  artifactGC:
+    strategy: Never
+  entrypoint: notify-test
+  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-notify
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: notify-test
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify-test
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      outputs:
+        parameters:
+          - name: results
+            description: One line per destination, without its URL.
+            globalName: results
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/results
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
