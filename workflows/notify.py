@@ -7,6 +7,9 @@ step at the end of that handler.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
+from hera.workflows import Container
 from hera.workflows.models import (
     Arguments,
     ContinueOn,
@@ -23,7 +26,6 @@ from steps import template_version
 from steps.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, NOTIFY, TEST_TEMPLATE, TRIGGER_LABEL
 from steps.notify.step import STATUS_VARIABLE, notify
 from workflows.overrides import AFTER_FAILURE
-from workflows.pack import IMAGE, container
 
 ACCOUNT = "tiphys-notify"
 HOOK = f"{NOTIFY}-hook"
@@ -40,8 +42,12 @@ _IS_AUTOMATIC_REPORT = (
 )
 
 
-def add_notifications(name: str, spec: WorkflowSpec) -> None:
-    """Make the WorkflowTemplate `name` report its failures and approval forms."""
+def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Container]) -> None:
+    """Make the WorkflowTemplate `name` report its failures and approval forms.
+
+    Args:
+        container: :func:`workflows.pack.container`. It is a parameter because that module imports this one.
+    """
     # Hera adds the container to the template itself if the template is built inside its `with` block.
     templates = [template for template in spec.templates or [] if template.name != NOTIFY]
     if name == TEST_TEMPLATE or not templates:
@@ -63,7 +69,7 @@ def add_notifications(name: str, spec: WorkflowSpec) -> None:
         templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_step()])]))
         expression = f"{HAS_FAILED} || ({_IS_AUTOMATIC_REPORT})" if name == INCIDENT_TEMPLATE else HAS_FAILED
         spec.hooks = {**(spec.hooks or {}), "notify": LifecycleHook(template=HOOK, expression=expression)}
-    spec.templates = [*templates, _container(templates)]
+    spec.templates = [*templates, _container(templates, container)]
 
 
 def _step(when: str | None = None) -> WorkflowStep:
@@ -78,14 +84,15 @@ def _call(handler: Template, spec: WorkflowSpec) -> WorkflowStep:
     return WorkflowStep(name=handler.name, template=handler.name, arguments=Arguments(parameters=values or None))
 
 
-def _container(templates: list[Template]) -> Template:
+def _container(templates: list[Template], container: Callable[..., Container]) -> Template:
     """Return the step's template. It uses the runbook's own step image, which may be in a private registry."""
     images = [
         template.container.image
         for template in templates
         if template.container and template_version.VARIABLE in [each.name for each in template.container.env or []]
     ]
-    step = container(notify, retry_when=None, timeout=f"{DEADLINE_SECONDS}s", image=next(iter(images), None) or IMAGE)
+    step = container(notify, retry_when=None, timeout=f"{DEADLINE_SECONDS}s")
+    step.image = next(iter(images), step.image)
     step.name, step.service_account_name = NOTIFY, ACCOUNT
     assert isinstance(step.env, list)
     step.env.append(EnvVar(name=STATUS_VARIABLE, value="{{workflow.status}}"))

@@ -31,20 +31,18 @@ ARTIFACTS_LABEL = "tiphys.dev/artifacts"
 
 
 class IndependentTemplate(WorkflowTemplate):
-    """A WorkflowTemplate whose retries and deadlines do not depend on the controller's defaults.
+    """A WorkflowTemplate whose retries and deadlines do not depend on the controller's defaults."""
 
-    Its runs report their failures (:mod:`workflows.notify`).
-    """
+    def extend(self, spec: WorkflowSpec) -> None:
+        """Let a subclass add templates to the built spec. They get the same explicit values as the others."""
 
     def build(self) -> WorkflowTemplateModel:
         """Return the model, with an explicit value in each field that must not be inherited."""
-        from workflows.notify import add_notifications  # That module builds its step with workflows.pack.
-
         model = super().build()
         assert isinstance(model, WorkflowTemplateModel)
         # Hera takes the kind from the name of the class.
         model = model.model_copy(update={"kind": "WorkflowTemplate"}, deep=True)
-        add_notifications(str(self.name), model.spec)
+        self.extend(model.spec)
         _override_defaults(model.spec)
         if any(template.outputs and template.outputs.artifacts for template in model.spec.templates or []):
             model.metadata.labels = {**(model.metadata.labels or {}), ARTIFACTS_LABEL: "true"}

@@ -24,6 +24,7 @@ from hera.workflows.models import (
     Synchronization,
     ValueFrom,
     WorkflowMetadata,
+    WorkflowSpec,
 )
 from hera.workflows.models import Parameter as ParameterModel
 
@@ -34,6 +35,7 @@ from steps.mysql import tls
 from steps.parameters import Parameter as StepParameter
 from steps.s3 import settings as s3_settings
 from workflows import metrics, sizes
+from workflows.notify import add_notifications
 from workflows.overrides import IndependentTemplate
 from workflows.security import CONFINED, CONTAINER, SCRATCH
 
@@ -259,6 +261,13 @@ def titled(title: str, parameters: Iterable[str]) -> WorkflowMetadata | None:
     return WorkflowMetadata(annotations={TITLE: f"{title}: {', '.join(shown)}"}) if shown else None
 
 
+class _NotifyingTemplate(IndependentTemplate):
+    """A template whose runs report their failures and approval forms."""
+
+    def extend(self, spec: WorkflowSpec) -> None:
+        add_notifications(str(self.name), spec, container)
+
+
 def runbook(
     name: str,
     *,
@@ -292,7 +301,7 @@ def runbook(
         deadline_seconds: Time limit for the run, or None for no limit.
     """
     limit = SemaphoreRef(config_map_key_ref=ConfigMapKeySelector(name="tiphys-settings", key="max-concurrent-runs"))
-    return IndependentTemplate(
+    return _NotifyingTemplate(
         name=name,
         entrypoint=entrypoint or name,
         on_exit=on_exit,
