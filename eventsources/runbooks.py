@@ -1,4 +1,4 @@
-"""The webhook EventSource, with one endpoint per triggerable runbook and a shared bearer token."""
+"""The webhook EventSource, with one endpoint per triggerable runbook, one for alerts, and a shared bearer token."""
 
 from __future__ import annotations
 
@@ -12,6 +12,10 @@ NAME = "runbooks"
 PORT = 12000
 LARGEST_BODY = 64 * 1024
 """Maximum request size in bytes. A request contains only a few parameters."""
+ALERTS = "alertmanager"
+"""Name of the endpoint for Alertmanager and Grafana. The Sensor `alerts` handles its events."""
+LARGEST_ALERTS = 2 * 1024 * 1024
+"""Maximum size of a group of alerts in bytes. The event bus must accept a third more, because events are in base64."""
 TOKEN = {"name": "tiphys-webhook", "key": "token"}
 """Secret and key of the bearer token that callers must send."""
 
@@ -24,7 +28,11 @@ TLS = {
 
 
 def build() -> dict[str, Any]:
-    return event_source(triggerable())
+    source = event_source(triggerable())
+    # The metadata makes the local gateway answer 200 to resolved alerts, as Argo Events does.
+    extra = {"maxPayloadSize": LARGEST_ALERTS, "metadata": {"may-be-ignored": "true"}}
+    source["spec"]["webhook"][ALERTS] = _endpoint(ALERTS) | extra
+    return source
 
 
 def patches() -> dict[str, dict[str, Any]]:
@@ -48,17 +56,18 @@ def with_tls(webhook: dict[str, Any]) -> dict[str, Any]:
     return {key: webhook[key] for key in ("endpoint", "method", "port")} | TLS
 
 
-def event_source(runbooks: Iterable[Runbook]) -> dict[str, Any]:
-    endpoints = {
-        runbook.name: {
-            "endpoint": f"/{runbook.name}",
-            "method": "POST",
-            "port": str(PORT),
-            "authSecret": TOKEN,
-            "maxPayloadSize": LARGEST_BODY,
-        }
-        for runbook in runbooks
+def _endpoint(name: str) -> dict[str, Any]:
+    return {
+        "endpoint": f"/{name}",
+        "method": "POST",
+        "port": str(PORT),
+        "authSecret": TOKEN,
+        "maxPayloadSize": LARGEST_BODY,
     }
+
+
+def event_source(runbooks: Iterable[Runbook]) -> dict[str, Any]:
+    endpoints = {runbook.name: _endpoint(runbook.name) for runbook in runbooks}
     return {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "EventSource",

@@ -1,4 +1,4 @@
-"""Run the gateway for webhooks and calendars: ``python -m tiphys.local.events --home HOME``."""
+"""Run the gateway for webhooks, calendars and watches: ``python -m tiphys.local.events --home HOME``."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from tiphys.local.api.client import Kube
 from tiphys.local.events import http
 from tiphys.local.events.calendar_source import CalendarSource
 from tiphys.local.events.gateway import Gateway
+from tiphys.local.events.resource_source import ResourceSource
 from tiphys.local.events.routes import Directory
 from tiphys.local.events.store import Store
 from tiphys.local.events.worker import Worker
@@ -40,6 +41,7 @@ async def run(home: Path) -> None:
                 await informer.synced()
             tasks.create_task(worker.run())
             tasks.create_task(CalendarSource(kube, directory, store, worker).run())
+            tasks.create_task(ResourceSource(kube, directory, store, worker).run())
             gateway = Gateway(kube, directory, store, worker)
             runner = http.runner(gateway.handle, access_log=None, auto_decompress=False)
             await runner.setup()

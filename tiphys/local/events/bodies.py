@@ -33,7 +33,7 @@ async def read(stream: StreamReader, limit: int, content_length: int | None) -> 
                 break
         else:
             return bytes(body)
-    raise InvalidBody(413, f"the body is larger than {limit} bytes; send only the runbook's parameters")
+    raise InvalidBody(413, f"the body is larger than {limit} bytes; send only the runbook's parameters or fewer alerts")
 
 
 def parse(body: bytes) -> dict[str, Any]:

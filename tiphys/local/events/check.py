@@ -52,7 +52,9 @@ def _unknown(path: str, values: dict[str, Any], supported: set[str]) -> list[str
 
 
 def _event_source(spec: dict[str, Any]) -> list[str]:
-    errors = _unknown("spec", spec, {"webhook", "calendar", "github"} | MEANINGLESS["EventSource"])
+    errors = _unknown("spec", spec, {"webhook", "calendar", "github", "resource"} | MEANINGLESS["EventSource"])
+    for name, watch in (spec.get("resource") or {}).items():
+        errors += _watch(f"spec.resource.{name}", watch)
     for name, calendar in (spec.get("calendar") or {}).items():
         errors += _calendar(f"spec.calendar.{name}", calendar)
     for name, webhook in (spec.get("webhook") or {}).items():
@@ -68,6 +70,20 @@ def _event_source(spec: dict[str, Any]) -> list[str]:
         errors += _secret(
             f"{path}.webhookSecret", github.get("webhookSecret"), "a secret is required to verify signatures"
         )
+    return errors
+
+
+def _watch(path: str, watch: dict[str, Any]) -> list[str]:
+    errors = _unknown(path, watch, {"namespace", "group", "version", "resource", "eventTypes", "filter"})
+    if (watch.get("group") or "", watch.get("version"), watch.get("resource")) != ("", "v1", "pods"):
+        errors.append(f"{path}.resource: {watch.get('resource')!r}; only pods of version v1 are supported")
+    if not watch.get("eventTypes") or not set(watch["eventTypes"]) <= {"ADD", "UPDATE", "DELETE"}:
+        errors.append(f"{path}.eventTypes: {watch.get('eventTypes')!r}; expected a list of ADD, UPDATE or DELETE")
+    errors += _unknown(f"{path}.filter", watch.get("filter") or {}, {"labels"})
+    for index, label in enumerate((watch.get("filter") or {}).get("labels") or []):
+        errors += _missing(f"{path}.filter.labels[{index}]", label, ("key", "value"))
+        if (label.get("operation") or "=") not in ("=", "==", "!=", "exists"):
+            errors.append(f"{path}.filter.labels[{index}].operation: only =, ==, != and exists are supported")
     return errors
 
 

@@ -87,8 +87,8 @@ class Gateway:
         try:
             return await self._accept(endpoint, event)
         except EventIgnored as ignored:
-            if endpoint.is_github:
-                # GitHub sends pings and any other event types that the webhook subscribes to. These are not errors.
+            if endpoint.is_github or endpoint.metadata.get("may-be-ignored") == "true":
+                # GitHub sends pings and other event types, and Alertmanager sends resolved alerts. Neither is an error.
                 return {"ignored": ignored.reason}
             raise HttpProblem(400, ignored.reason) from ignored
 

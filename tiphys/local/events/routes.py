@@ -54,6 +54,39 @@ class CalendarEndpoint:
     calendar: Calendar
 
 
+@dataclass(frozen=True)
+class Watch:
+    """A resource event source for pods, identified by its EventSource (`namespace`, `source`) and its name (`event`).
+
+    Attributes:
+        watched_namespace: Namespace of the pods, or an empty string for all namespaces.
+        labels: Label selector.
+        event_types: A subset of ADD, UPDATE and DELETE.
+    """
+
+    namespace: str
+    source: str
+    event: str
+    watched_namespace: str
+    labels: str
+    event_types: tuple[str, ...]
+
+
+def watches(sources: list[Object]) -> set[Watch]:
+    return {
+        Watch(*key_of(source), event, spec.get("namespace") or "", _selector(spec), tuple(spec["eventTypes"]))
+        for source in sources
+        for event, spec in ((source.get("spec") or {}).get("resource") or {}).items()
+    }
+
+
+def _selector(watch: Object) -> str:
+    return ",".join(
+        label["key"] + ("" if label.get("operation") == "exists" else (label.get("operation") or "=") + label["value"])
+        for label in (watch.get("filter") or {}).get("labels") or []
+    )
+
+
 def calendars(sources: list[Object]) -> dict[tuple[str, str], CalendarEndpoint]:
     """Return the calendars of the EventSources, keyed by EventSource UID and calendar name."""
     return {
@@ -94,6 +127,8 @@ class Directory:
         endpoints: Webhook endpoints by path.
         calendars: Calendars by EventSource UID and calendar name.
         calendars_changed: Set whenever an EventSource changes.
+        watches: The resource event sources.
+        watches_changed: Set whenever an EventSource changes.
         refused: Validation errors of rejected objects, by kind, namespace and name.
     """
 
@@ -106,6 +141,8 @@ class Directory:
         self.endpoints: dict[str, Endpoint] = {}
         self.calendars: dict[tuple[str, str], CalendarEndpoint] = {}
         self.calendars_changed = asyncio.Event()
+        self.watches: set[Watch] = set()
+        self.watches_changed = asyncio.Event()
         self.refused: dict[tuple[str, str, str], list[str]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._sources.on_change(partial(self._changed, "EventSource"))
@@ -171,7 +208,9 @@ class Directory:
             if ("EventSource", *source_key) not in self.refused
         ]
         self.endpoints, self.calendars = endpoints(served), calendars(served)
+        self.watches = watches(served)
         self.calendars_changed.set()
+        self.watches_changed.set()
 
     def record_warning(self, obj: Object, reason: str, message: str) -> None:
         """Record a warning Event, so that `kubectl describe` shows the problem with an object."""

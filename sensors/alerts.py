@@ -1,0 +1,57 @@
+"""The Sensor for alerts and failed servers.
+
+A trigger creates one object and cannot read the cluster's state, so each event starts a short run that decides which
+runbooks to start. These runs have generated names, so a repeated event causes no conflict and no dead letter.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from eventsources import runbooks as webhook
+from eventsources import watch
+from eventsources.triggerable import Runbook
+from sensors.runbooks import SERVICE_ACCOUNT, trigger
+from steps.alerts import dispatch_alerts, dispatch_failure
+from steps.declare import StepCommand
+from steps.schedules.start_for_clusters import TEMPLATE_LABEL
+from workflows.security import events_pod
+
+FILTER = "reason = event.problem\nreturn event.body ~= nil\n"
+"""Accepts an event for which the transform has set the run's parameters. The local gateway returns `reason`."""
+
+
+def build() -> dict[str, Any]:
+    return {
+        "apiVersion": "argoproj.io/v1alpha1",
+        "kind": "Sensor",
+        "metadata": {"name": "alerts", "labels": {"app.kubernetes.io/part-of": "tiphys", "tiphys.dev/part": "events"}},
+        "spec": {
+            "template": events_pod(SERVICE_ACCOUNT),
+            "dependencies": [
+                _dependency(dispatch_alerts.NAME, webhook.NAME, webhook.ALERTS, "alerts.lua"),
+                _dependency(dispatch_failure.NAME, watch.NAME, watch.EVENT, "failure.lua"),
+            ],
+            "triggers": [
+                _trigger(dispatch_alerts.dispatch_alerts, dispatch_alerts.TRIGGER),
+                _trigger(dispatch_failure.dispatch_failure, dispatch_failure.TRIGGER),
+            ],
+        },
+    }
+
+
+def _dependency(name: str, source: str, event: str, script: str) -> dict[str, Any]:
+    return {
+        "name": name,
+        "eventSourceName": source,
+        "eventName": event,
+        "transform": {"script": Path(__file__).with_name(script).read_text()},
+        "filters": {"script": FILTER},
+    }
+
+
+def _trigger(command: StepCommand, origin: str) -> dict[str, Any]:
+    result = trigger(Runbook(str(command.name), tuple(command.parameters)), origin)
+    result["template"]["k8s"]["source"]["resource"]["metadata"]["labels"][TEMPLATE_LABEL] = command.name
+    return result

@@ -1,0 +1,25 @@
+"""The ConfigMap against which the step `dispatch-alerts` validates the mapping from alerts to runbooks."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from eventsources.triggerable import triggerable
+from steps.alerts.incidents import REPORT
+from steps.alerts.rules import RULES, encode
+
+NOT_MAPPABLE = frozenset({REPORT, "rebuild-member"})
+"""The report needs no mapping, and a member is never rebuilt automatically."""
+
+
+def build() -> dict[str, Any]:
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": RULES, "labels": {"app.kubernetes.io/part-of": "tiphys"}},
+        "data": {
+            runbook.name: encode(runbook.parameters)
+            for runbook in triggerable()
+            if runbook.name not in NOT_MAPPABLE and any(each.name == "cluster" for each in runbook.parameters)
+        },
+    }

@@ -1,0 +1,1 @@
+"""Starts runbooks for alerts, failed servers and unexpected changes of the primary."""

@@ -1,0 +1,80 @@
+"""Lets the hourly check notice a failover that no EventSource reported.
+
+Each check records the primary in an annotation of the InnoDBCluster. A run that locks the cluster removes the
+annotation, so a planned change is not reported, even if that run has since been deleted.
+"""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime, timedelta
+
+from steps.alerts import own_runs
+from steps.alerts.incidents import Request, read_incident, start_once
+from steps.alerts.payload import parse_time
+from steps.alerts.targets import INCIDENTS_LABEL, why_excluded
+from steps.errors import StepError
+from steps.kube.client import Kube, Object
+from steps.kube.declared import may_be_on
+from steps.kube.retry import retry_on_conflict
+from steps.locks import cluster_lock
+from steps.locks.record import SEEN_PRIMARY
+from steps.log import log
+from steps.mysql.topology import Topology
+
+TRIGGER = "check"
+
+
+def notice_new_primary(kube: Kube, topology: Topology) -> str:
+    """Start a report if a cluster that has opted in has a new primary. Return the run's name, or an empty string.
+
+    Errors are only logged, so that they do not hide the check's findings. The next check then tries again.
+    """
+    if topology.primary is None or not topology.primary.pod:
+        return ""
+    name, primary = topology.cluster, topology.primary.pod
+    try:
+        cluster = kube.find("innodbclusters", name)
+        if cluster is None or why_excluded(cluster):
+            return ""
+        if not may_be_on(kube, cluster, INCIDENTS_LABEL) or cluster_lock.read(cluster):
+            if SEEN_PRIMARY in (cluster["metadata"].get("annotations") or {}):
+                kube.annotate("innodbclusters", name, {SEEN_PRIMARY: None})
+            return ""
+        run = _report_change(kube, cluster, primary)
+        retry_on_conflict(lambda: _record(kube, name, primary), f"The primary of {name} could not be recorded")
+    except StepError as error:
+        log("warning-given", message=f"A failover of {name} may go unreported: {error}")
+        return ""
+    return run
+
+
+def _report_change(kube: Kube, cluster: Object, primary: str) -> str:
+    try:
+        seen = json.loads(cluster["metadata"]["annotations"][SEEN_PRIMARY])
+        previous, at, uid, report = str(seen["pod"]), parse_time(seen["at"]), seen["uid"], seen["report"]
+    except (KeyError, TypeError, ValueError):
+        return ""
+    # The UID differs if the annotation was copied from another cluster.
+    if previous == primary or at is None or uid != cluster["metadata"]["uid"]:
+        return ""
+    name, now = cluster["metadata"]["name"], datetime.now(UTC)
+    if run := own_runs.active_run(kube.all("workflows"), name, own_runs.ELECTING_STEPS, at, now):
+        log("failure-ignored", pod=previous, why=f"the run {run} was changing the cluster")
+        return ""
+    previous = previous if previous.removeprefix(f"{name}-").isdecimal() else "another member"
+    values = {
+        "reason": f"The primary changed from {previous} to {primary} after the check at {at:%Y-%m-%d %H:%M} UTC.",
+        "since": f"{min(max(now - at, timedelta()) // timedelta(hours=1) + 1, 24)}h",
+    }
+    # A report that an alert or the watch has started since the last check covers the change.
+    return start_once(kube, Request(cluster, TRIGGER, now, values), lambda incident: incident.run in ("", report))
+
+
+def _record(kube: Kube, name: str, primary: str) -> None:
+    cluster = kube.get("innodbclusters", name)
+    if cluster_lock.read(cluster) is None:
+        meta = cluster["metadata"]
+        seen = {"pod": primary, "at": cluster_lock.now(), "uid": meta["uid"], "report": read_incident(kube, name).run}
+        patch = {"metadata": {"annotations": {SEEN_PRIMARY: json.dumps(seen)}}}
+        kube.patch("innodbclusters", name, patch, resource_version=meta["resourceVersion"])

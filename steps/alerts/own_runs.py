@@ -1,0 +1,71 @@
+"""Recognizes the disruptions that Tiphys's own runs cause."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from datetime import UTC, datetime, timedelta
+
+from steps.alerts.payload import parse_time
+from steps.kube.client import Object
+from steps.kube.pods import name_of
+from steps.kube.workflows import is_over, nodes_of, phase_of
+from steps.locks import cluster_lock
+from steps.parameters import spelling
+
+DRAIN = "drain-measure"
+RESTARTING_STEPS = frozenset(
+    {
+        *("drill-measure", DRAIN, "drill-undo", "rolling-restart", "scale-cluster", "set-config", "upgrade-cluster"),
+        *("rebuild-member", "deploy-cluster", "create-copy", "restore"),
+    }
+)
+"""Steps that stop servers. Some take no lock, and the others may have released it by the time an event is handled."""
+
+ELECTING_STEPS = RESTARTING_STEPS | {"switch-primary", "set-topology", "topology-undo"}
+"""Steps that can change the primary."""
+
+MARGIN = timedelta(seconds=2)
+"""Allowance for timestamps that are rounded to seconds or come from different nodes."""
+
+
+def arguments_of(run: Object) -> dict[str, str]:
+    parameters = ((run.get("spec") or {}).get("arguments") or {}).get("parameters") or []
+    return {parameter["name"]: str(parameter.get("value", "")) for parameter in parameters}
+
+
+def lock_holder(cluster: Object, runs: Sequence[Object], at: datetime) -> str:
+    """Return the run that has held a cluster's lock since before `at` and may stop servers, or an empty string."""
+    lock = cluster_lock.read_annotation(cluster)
+    if lock is None or lock.fault == "switch-primary":
+        return ""
+    since = parse_time(lock.since)
+    phases = {name_of(run): phase_of(run) for run in runs}
+    if since is None or since > at + MARGIN or cluster_lock.is_stale(lock, phases, datetime.now(UTC)):
+        return ""
+    return lock.workflow
+
+
+def active_run(
+    runs: Sequence[Object], cluster: str | None, steps: Collection[str], start: datetime, end: datetime
+) -> str:
+    """Return a run in which one of `steps` was running at some time from `start` to `end`, or an empty string.
+
+    Dry runs do not count, and neither does the time that a run spends waiting for a mutex or an approval.
+
+    Args:
+        cluster: Name of the run's cluster, or None for any cluster.
+    """
+    for run in runs:
+        arguments = arguments_of(run)
+        is_dry = spelling.normalize("boolean", arguments.get("dry-run", "")) == "true"
+        if is_dry or cluster not in (None, arguments.get("cluster")):
+            continue
+        for node in nodes_of(run).values():
+            if node.get("type") != "Pod" or node.get("templateName") not in steps:
+                continue
+            started, finished = (parse_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
+            if finished is None and is_over(run):
+                finished = parse_time(run["status"].get("finishedAt") or "") or started
+            if started and started - MARGIN <= end and (finished is None or start <= finished + MARGIN):
+                return name_of(run)
+    return ""

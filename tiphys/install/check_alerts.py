@@ -1,0 +1,28 @@
+"""Checks the mapping from alerts to runbooks, so that an error in it is found before an alert fires."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from steps.alerts import rules
+from steps.alerts.mapping import MAPPING, parse_settings
+from tiphys.install.findings import OK, WARNING, Finding
+from tiphys.install.kube import Kube
+from tiphys.runs.errors import Forbidden, NotFound
+
+Object = dict[str, Any]
+
+
+def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
+    """Validate the ConfigMap against the rules among `objects`. Yield nothing if it does not exist."""
+    try:
+        data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/configmaps/{MAPPING}").get("data") or {}
+    except (Forbidden, NotFound):
+        return
+    allowed = next((item["data"] for item in objects if item["metadata"]["name"] == rules.RULES), {})
+    settings = parse_settings(data, rules.decode(allowed))
+    if problems := tuple(problem for problems in settings.problems.values() for problem in problems):
+        yield Finding("alert-mapping", WARNING, "the mapping from alerts to runbooks has errors", problems)
+    else:
+        yield Finding("alert-mapping", OK, f"alerts that are mapped to runbooks: {len(settings.actions)}")

@@ -1,0 +1,13 @@
+"""The WorkflowTemplate that a failed server starts. It has no mutex, so a storm of alerts cannot delay it."""
+
+from __future__ import annotations
+
+from hera.workflows import WorkflowTemplate
+
+from steps.alerts.dispatch_failure import dispatch_failure
+from workflows.dispatching import dispatcher
+
+
+def build() -> WorkflowTemplate:
+    summary = "Starts a report if a server failed unexpectedly."
+    return dispatcher(dispatch_failure, title="Dispatch a failure", summary=summary, mutex=None)
