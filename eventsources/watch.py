@@ -24,7 +24,7 @@ def build() -> dict[str, Any]:
         "eventTypes": ["UPDATE", "DELETE"],
         "filter": {
             "labels": [
-                {"key": "component", "operation": "=", "value": "mysqld"},
+                {"key": "component", "operation": "==", "value": "mysqld"},
                 {"key": "mysql.oracle.com/cluster", "operation": "exists", "value": ""},
                 {"key": "mysql.oracle.com/instance-type", "operation": "!=", "value": "read-replica"},
             ]

@@ -77,7 +77,7 @@ def dispatch_alerts(namespace: str, workflow: str, alerts: str, omitted: int = 0
 
 
 def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> bool:
-    """Dispatch the alerts of the runs that wait for the mutex, then delete those runs. Return whether there were any."""
+    """Dispatch the alerts of the runs that wait for the mutex, then delete the runs. Return whether there were any."""
     alerts, runs = list[Alert](), list[Object]()
     for run in kube.all("workflows", f"{TEMPLATE_LABEL}={NAME}"):
         if name_of(run) != workflow and has_not_started(run) and not run["metadata"].get("deletionTimestamp"):
