@@ -93,6 +93,20 @@ def test_backups_with_and_without_the_prefix_are_found(team, store):
     assert (row["backup"]["name"], row["verification"]["backup"]) == (newer, older)
 
 
+def test_namespaces_share_a_client_only_if_their_settings_differ_only_in_the_prefix(team, store, faulty):
+    store.client.create_bucket(Bucket="prefixes")
+    names = {}
+    for name in ("left", "right"):
+        _, cluster = team(name, prefix=name, S3_BUCKET="prefixes")
+        names[name] = Stored(Bucket(store.client, "prefixes", prefix=f"{name}/"), cluster, NOW).backup(len(name))
+    team("wrong-key", prefix="left", S3_BUCKET="prefixes", AWS_SECRET_ACCESS_KEY="expired")
+    faulty[1].meet()
+    found = rows("-A")
+    assert {name: found[name, "db"]["backup"]["name"] for name in names} == names
+    assert found["wrong-key", "db"]["backup"] == "unknown"
+    assert sum(request.target.startswith("/prefixes?list-type=2&prefix=&") for request in faulty[1].requests) == 1
+
+
 def test_backup_that_failed_verification_is_neither_last_nor_recoverable(team, store):
     stored = Stored(store, team("failed", "bad")[1], NOW)
     stored.backup(60, "FAIL")

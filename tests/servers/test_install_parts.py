@@ -11,7 +11,7 @@ from install_help import ARGO, MERGE, RBAC, as_namespace_admin, connect, install
 from tiphys.install import apply, pack, plan
 
 S3 = "--s3-bucket reports --s3-endpoint http://127.0.0.1:9 --s3-keys none"
-PLAIN = ("tiphys-drains", "tiphys-nodes", "tiphys-reap", "tiphys-upgrades")
+PLAIN = ("tiphys-drains", "tiphys-incidents", "tiphys-nodes", "tiphys-reap", "tiphys-upgrades")
 HELM = {
     "labels": {"app.kubernetes.io/managed-by": "Helm", "app.kubernetes.io/part-of": "tiphys"},
     "annotations": {"meta.helm.sh/release-name": "dba"},
@@ -201,7 +201,7 @@ def test_bus_stays_while_another_sensor_uses_it(team):
     install("-n orders")
     team.create(named(ARGO, "Sensor", "mine", spec={"dependencies": [], "triggers": []}))
     assert "kept, because others use it: EventBus/default" in install("-n orders --no-events")
-    assert "EventBus/default stays, for Sensor/mine" in tiphys("uninstall -n orders --yes")
+    assert "EventBus/default is kept, because it is used by Sensor/mine" in tiphys("uninstall -n orders --yes")
     assert set(versions(team, ARGO, "EventBus", "Sensor")) == {"EventBus/default", "Sensor/mine"}
 
 
