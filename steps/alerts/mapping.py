@@ -82,7 +82,8 @@ def _entries(text: str, settings: AlertSettings) -> dict[str, Any]:
     if not isinstance(entries, dict):
         settings.reject(None, "runbooks must be a map with lines such as `ALERT: check-cluster`")
         return {}
-    names = Counter(key.value for key, _ in yaml.compose(text, yaml.BaseLoader).value) if entries else Counter()
+    root = yaml.compose(text, yaml.BaseLoader)
+    names = Counter(key.value for key, _ in root.value) if root and entries else Counter()
     for name in (name for name, count in names.items() if count > 1):
         settings.reject(name, "it occurs more than once")
     return {name: entry for name, entry in entries.items() if names[name] == 1}

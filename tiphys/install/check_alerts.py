@@ -20,7 +20,7 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
         data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/configmaps/{MAPPING}").get("data") or {}
     except (Forbidden, NotFound):
         return
-    allowed = next((item["data"] for item in objects if item["metadata"]["name"] == rules.RULES), {})
+    allowed: dict[str, str] = next((item["data"] for item in objects if item["metadata"]["name"] == rules.RULES), {})
     settings = parse_settings(data, rules.decode(allowed))
     if problems := tuple(problem for problems in settings.problems.values() for problem in problems):
         yield Finding("alert-mapping", WARNING, "the mapping from alerts to runbooks has errors", problems)
