@@ -72,13 +72,13 @@ def test_alert_from_alertmanager_gives_one_report(platform: Platform, demo: str,
     assert platform.kube.all("configmaps", "tiphys.dev/undelivered") == []
 
 
-def test_killed_primary_gives_one_report_of_a_crash(platform: Platform, watched: str) -> None:
+def test_killed_primary_gives_one_report_of_the_kill(platform: Platform, watched: str) -> None:
     primary = primary_after_the_last_incident(platform, watched)
     credentials = root_credentials(platform.kube, platform.kube.cluster(watched))
     with session(primary.address, SERVER_PORT, credentials) as connection:
         ((pid_file,),) = query(connection, "SELECT @@pid_file")
     (report,) = reports_after(platform, watched, "dispatch-failure", lambda: kill_server(pid_file))
-    assert (report.phase, report.outputs["cause"]) == ("Succeeded", "crashed"), platform.logs(report)
+    assert (report.phase, report.outputs["cause"]) == ("Succeeded", "killed"), platform.logs(report)
     assert primary.pod in report.outputs["summary"]
 
 
