@@ -66,6 +66,7 @@ def active_run(
             started, finished = (parse_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
             if finished is None and is_over(run):
                 finished = parse_time(run["status"].get("finishedAt") or "") or started
-            if started and started - MARGIN <= end and (finished is None or start <= finished + MARGIN):
+            # The end has no margin, because a step that stops a server waits for it to return.
+            if started and started - MARGIN <= end and (finished is None or start < finished):
                 return name_of(run)
     return ""
