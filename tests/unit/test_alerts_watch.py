@@ -141,3 +141,16 @@ def test_local_gateway_names_the_fields_of_a_watch_that_it_does_not_support():
     source["spec"]["resource"]["servers"] |= {"resource": "nodes", "filter": {"afterStart": True}}
     paths = [error.partition(":")[0] for error in check(source)]
     assert paths == ["spec.resource.servers.resource", "spec.resource.servers.filter.afterStart"]
+
+
+def test_local_gateway_creates_the_same_runs_as_argo_events():
+    """The file has an exit, a deletion and a forced deletion, and the runs that Argo Events 1.9.11 created for them."""
+    lines = [json.loads(line) for line in (RECORDINGS.parent / "argo-events-watch.jsonl").read_text().splitlines()]
+    pods, runs = {}, []
+    for line in (line for line in lines if "pod" in line):
+        name = line["pod"]["metadata"]["name"]
+        if line["type"] != "ADDED":
+            runs.append(run_for_change(pods[name] if line["type"] == "MODIFIED" else None, line["pod"]))
+        pods[name] = line["pod"]
+    expected = sorted(sorted(line["run"].items()) for line in lines if "run" in line)
+    assert sorted(sorted(arguments_of(run).items()) for run in runs if run) == expected != []
