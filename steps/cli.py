@@ -21,6 +21,8 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "decrypt-backup": ("steps.backup.decrypt:decrypt_backup", "Decrypt a backup to plain files."),
     "create-copy": ("steps.restore.create_copy:create_copy", "Create a cluster with the spec of another one."),
     "deploy-cluster": ("steps.deploy_cluster.step:deploy_cluster", "Create a cluster, or update an existing one."),
+    "dispatch-alerts": ("steps.alerts.dispatch_alerts:dispatch_alerts", "Start runbooks for firing alerts."),
+    "dispatch-failure": ("steps.alerts.dispatch_failure:dispatch_failure", "Start a report for a failed server."),
     "drain-measure": (
         "steps.node_drain_drill.measure:drain_measure",
         "Drain a node and measure the effect on clients.",

@@ -130,6 +130,7 @@ class Rendering:
             "apiVersion": "kustomize.config.k8s.io/v1beta1",
             "kind": "Kustomization",
             "namespace": NAMESPACE,
+            "configurations": ["namespace-fields.conf"],
             "resources": hand_written + sorted(path for path in files if not path.startswith("../")),
         }
         files[PAGE] = runbooks_page(manifest for _, _, manifest in modules)

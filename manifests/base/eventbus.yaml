@@ -13,6 +13,8 @@ spec:
     # the chart.
     version: latest
     replicas: 1
+    # The default of 1MB is too small for a request with 500 alerts from Grafana.
+    maxPayload: 4MB
     streamConfig: |
       replicas: 1
     # The same security context as for step pods, which meets the restricted Pod Security level.

@@ -1,11 +1,14 @@
 # Rendered by `tiphys render` from the files in this folder; apply it with `kubectl apply -k`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
+configurations:
+  - namespace-fields.conf
 namespace: tiphys
 resources:
   - calendar.yaml
   - drills.yaml
   - eventbus.yaml
+  - incidents.yaml
   - namespace.yaml
   - notify-state.yaml
   - roles.yaml
@@ -13,8 +16,11 @@ resources:
   - settings.yaml
   - eventsources/calendar.yaml
   - eventsources/runbooks.yaml
+  - eventsources/watch.yaml
+  - sensors/alerts.yaml
   - sensors/calendar.yaml
   - sensors/runbooks.yaml
+  - sensors/tiphys-triggerable.yaml
   - workflows/archive-binlogs.yaml
   - workflows/backup.yaml
   - workflows/check-all-clusters-once.yaml
@@ -22,6 +28,8 @@ resources:
   - workflows/check-cluster.yaml
   - workflows/daily-prune-backups.yaml
   - workflows/deploy-cluster.yaml
+  - workflows/dispatch-alerts.yaml
+  - workflows/dispatch-failure.yaml
   - workflows/failover-drill.yaml
   - workflows/game-day.yaml
   - workflows/incident-report.yaml

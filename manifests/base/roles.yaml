@@ -82,6 +82,18 @@ rules:
     resources: ["cronworkflows"]
     resourceNames: ["nightly-backup"]
     verbs: ["get"]
+  # check-all-clusters starts an incident report after an unexpected failover, and records that it did.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["get", "create"]
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflowtemplates"]
+    resourceNames: ["incident-report"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-incidents"]
+    verbs: ["patch"]
   # The kill switch for drills.
   - apiGroups: [""]
     resources: ["configmaps"]
@@ -532,6 +544,47 @@ rules:
     resources: ["nodes"]
     verbs: ["get", "list", "patch"]
 ---
+# dispatch-alerts and dispatch-failure start runs. They cannot read Secrets or change clusters themselves.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-alerts
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  - apiGroups: ["mysql.oracle.com"]
+    resources: ["innodbclusters"]
+    verbs: ["list"]
+  # List finds the run that caused a failure. Delete removes waiting runs of dispatch-alerts after they are handled.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflows"]
+    verbs: ["get", "list", "create", "delete"]
+  # A run gets the instance ID of its template.
+  - apiGroups: ["argoproj.io"]
+    resources: ["workflowtemplates"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-alerts", "tiphys-triggerable", "tiphys-clusters"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-incidents"]
+    verbs: ["get", "patch"]
+---
+# The EventSource watch publishes changes of the servers' pods.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-watch
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/part: events
+rules:
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["list", "watch"]
+---
 # The calendar records when each event last fired.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -573,6 +626,9 @@ roleRef:
   kind: Role
   name: tiphys-executor
 subjects:
+  - kind: ServiceAccount
+    name: tiphys-alerts
+    namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-binlogs
     namespace: tiphys
@@ -799,6 +855,37 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: tiphys-reap
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-alerts
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-alerts
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-alerts
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-watch
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/part: events
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-watch
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-watch
     namespace: tiphys
 ---
 apiVersion: rbac.authorization.k8s.io/v1

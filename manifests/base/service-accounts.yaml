@@ -116,6 +116,25 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
+# For the steps that start runbooks for alerts and failed servers.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-alerts
+  namespace: tiphys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+---
+# For the EventSource watch, which can only read pods.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-watch
+  namespace: tiphys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/part: events
+---
 # For the calendar EventSource, which can only record when each event last fired.
 apiVersion: v1
 kind: ServiceAccount

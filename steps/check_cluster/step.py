@@ -12,6 +12,7 @@ from pathlib import Path
 
 import click
 
+from steps.alerts.new_primary import notice_new_primary
 from steps.check_cluster import metrics, report
 from steps.check_cluster.cluster_metrics import cluster_metrics
 from steps.check_cluster.critical_findings import critical_findings
@@ -81,8 +82,9 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
 def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     """Check the health of every InnoDBCluster in the namespace. The scheduled check runs this step.
 
-    This step is read-only. It exits with code 31 if any cluster has a critical finding, or if a cluster is declared in
-    the ConfigMap tiphys-clusters but does not exist.
+    It exits with code 31 if any cluster has a critical finding, or if a cluster is declared in the ConfigMap
+    tiphys-clusters but does not exist. For a cluster labelled tiphys.dev/incidents: "on", it records the primary and
+    starts an incident report if the primary has changed unexpectedly. It changes nothing else.
     """
     kube = client.connect(namespace)
     listed_at = int(time.time())
@@ -100,6 +102,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     for name, resource in by_name.items():
         try:
             checked.append(log_findings(examine(kube, name, backups)))
+            notice_new_primary(kube, checked[-1].inspection.facts.topology)
         except StepError as error:  # One cluster's missing Secret or bad certificate must not hide the other clusters.
             log("warning-given", message=f"{name} was not checked: {error}")
             unchecked[name] = backup_status(resource, backups, read_backup_limit(kube))

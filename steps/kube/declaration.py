@@ -16,6 +16,7 @@ LABELS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
     f"{DOMAIN}backups": _SWITCH,
     f"{DOMAIN}binlogs": _SWITCH,
     f"{DOMAIN}game-day": _SWITCH,
+    f"{DOMAIN}incidents": _SWITCH,
     DRILLS: {"allowed": _YES, "forbidden": _NO},
     # Any other value is an error, because a misspelled "production" would turn off approvals.
     ENVIRONMENT: {"production": ("prod",), "staging": (), "test": (), "development": ("dev",)},

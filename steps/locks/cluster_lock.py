@@ -18,7 +18,7 @@ from steps.kube.errors import NotFound
 from steps.kube.retry import retry_on_conflict
 from steps.kube.workflows import OVER
 from steps.locks import journal, multi_primary
-from steps.locks.record import ANNOTATION, ClusterLock, from_values, held_message, read_annotation
+from steps.locks.record import ANNOTATION, SEEN_PRIMARY, ClusterLock, from_values, held_message, read_annotation
 from steps.log import log
 
 __all__ = [
@@ -58,12 +58,15 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
         raise Refused(locked_message(cluster, holder))
     journal.add(kube, cluster, lock)
     values = {key: value for key, value in lock.stored().items() if value or key == "before"}
+    annotations: dict[str, str | None] = {ANNOTATION: json.dumps(values, sort_keys=True)}
+    if SEEN_PRIMARY in (resource["metadata"].get("annotations") or {}):
+        annotations[SEEN_PRIMARY] = None  # The next check must not report a primary that this run chose.
     # The patch is conditional on the resourceVersion, so only one of two concurrent runs gets the lock.
     try:
         kube.patch(
             "innodbclusters",
             cluster,
-            {"metadata": {"annotations": {ANNOTATION: json.dumps(values, sort_keys=True)}}},
+            {"metadata": {"annotations": annotations}},
             resource_version=str(resource["metadata"]["resourceVersion"]),
         )
     except StepError:

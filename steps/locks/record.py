@@ -10,6 +10,8 @@ from steps.kube.client import Object
 
 ANNOTATION = "tiphys.dev/drill"
 """Annotation of the InnoDBCluster that holds the lock."""
+SEEN_PRIMARY = "tiphys.dev/seen-primary"
+"""Annotation with the primary at the latest hourly check. Acquiring the lock removes it."""
 
 
 @dataclass(frozen=True)

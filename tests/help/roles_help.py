@@ -44,7 +44,7 @@ def allows(roles: list[dict[str, Any]], method: str, path: str) -> bool:
     # As in Kubernetes, a list request that selects one name counts as a request for that name.
     selected_name = parse_qs(url.query).get("fieldSelector", [""])[0].removeprefix("metadata.name=")
     verb = {"POST": "create", "PATCH": "patch", "DELETE": "delete", "PUT": "update"}.get(method)
-    verb = verb or ("get" if name else "list")
+    verb = verb or ("watch" if "watch" in parse_qs(url.query) else "get" if name else "list")
     return any(
         group in rule["apiGroups"]
         and resource in rule["resources"]

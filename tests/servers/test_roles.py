@@ -34,6 +34,10 @@ ACCOUNTS_BY_MODULE = {
     "rebuild_member/step.py": [REBUILDS],
     "rebuild_member/survey.py": [REBUILDS],
     "rebuild_member/volume.py": [REBUILDS, REAP],
+    "alerts/dispatch_alerts.py": ["tiphys-alerts"],
+    "alerts/dispatch_failure.py": ["tiphys-alerts"],
+    "alerts/incidents.py": ["tiphys-alerts", RUNBOOKS],
+    "alerts/new_primary.py": [RUNBOOKS],
     "archive_binlogs/step.py": ["tiphys-binlogs"],
     "schedule_binlogs/step.py": [SCHEDULES],
     "schedule_binlogs/runs.py": [SCHEDULES],
@@ -162,6 +166,9 @@ NAMES = {
         "JOURNAL_CONFIGMAP": "tiphys-drills",
         "CONFIG_MAP": "tiphys-clusters",
         "STATE_CONFIGMAP": "tiphys-notify-state",
+        "INCIDENTS": "tiphys-incidents",
+        "MAPPING": "tiphys-alerts",
+        "RULES": "tiphys-triggerable",
     },
     "secrets": {"secret_name": "tiphys-notify"},
     "cronworkflows": {"SCHEDULE": "schedule-binlogs", "BACKUP_SCHEDULE": "nightly-backup"},
@@ -170,6 +177,7 @@ NAMES = {
         "name": "failover-drill",
         "ARCHIVE": "archive-binlogs",
         "BACKUP": "backup",
+        "request.runbook": "incident-report",
     },
 }
 """The object name that a source expression stands for, for resources that a Role restricts by name."""
@@ -188,7 +196,7 @@ VERBS = {"get": "GET x", "find": "GET x", "all": "GET ", "create": "POST ", "del
 VERBS |= dict.fromkeys(("patch", "label", "annotate"), "PATCH x")
 
 
-ARGO_ROLES = ("tiphys-executor", "tiphys-events", "tiphys-calendar")
+ARGO_ROLES = ("tiphys-executor", "tiphys-events", "tiphys-calendar", "tiphys-watch")
 """Roles that Argo's own components use."""
 
 LEGACY_PERMISSIONS = [("pods/exec", "create")]

@@ -52,7 +52,15 @@ def test_permission_granted_by_two_roles_counts_once() -> None:
 def test_project_permissions_page_matches_the_roles() -> None:
     objects = list(Rendering.of_project(BASE).objects.values())
     accounts = [item["metadata"]["name"] for item in objects if item["kind"] == "ServiceAccount"]
-    method = {"get": "GET", "list": "GET", "create": "POST", "patch": "PATCH", "delete": "DELETE", "update": "PUT"}
+    method = {
+        "get": "GET",
+        "list": "GET",
+        "watch": "GET",
+        "create": "POST",
+        "patch": "PATCH",
+        "delete": "DELETE",
+        "update": "PUT",
+    }
     for account in accounts:
         found = rights.rights_of(account, objects)
         assert found, f"{account} has no permissions"
@@ -63,7 +71,9 @@ def test_project_permissions_page_matches_the_roles() -> None:
             path = (
                 f"/apis/{item.group}/v1/namespaces/x/{resource}" if item.group else f"/api/v1/namespaces/x/{resource}"
             )
-            if item.verb != "list" and not (item.verb == "create" and not sub):
+            if item.verb == "watch":
+                path += "?watch=true"
+            elif item.verb != "list" and not (item.verb == "create" and not sub):
                 path += f"/{name}" + (f"/{sub}" if sub else "")
             elif item.verb == "list" and item.names:
                 path += f"?fieldSelector=metadata.name={name}"

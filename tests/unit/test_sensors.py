@@ -255,7 +255,9 @@ def test_code_compiled_by_a_filter_stays_in_the_sandbox() -> None:
 def test_the_pods_of_argo_events_are_confined(folder: str) -> None:
     bus = yaml.load((BASE / "eventbus.yaml").read_text(), yaml.CSafeLoader)["spec"]["jetstream"]
     for file in (BASE / folder).glob("*.yaml"):
-        pod = yaml.load(file.read_text(), yaml.CSafeLoader)["spec"]["template"]
+        if (manifest := yaml.load(file.read_text(), yaml.CSafeLoader))["kind"] == "ConfigMap":
+            continue
+        pod = manifest["spec"]["template"]
         assert pod["securityContext"] | {"fsGroup": 65532} == bus["securityContext"], (
             "the bus also needs fsGroup for its volume"
         )
@@ -267,7 +269,7 @@ def test_event_source_and_sensor_list_the_same_runbooks_and_are_supported() -> N
     source, wanted = build_event_source(), build_sensor()
     assert check(source) == [] and check(wanted) == []
     names = {runbook.name for runbook in triggerable()}
-    assert names == set(source["spec"]["webhook"])
+    assert names == set(source["spec"]["webhook"]) - {"alertmanager"}
     assert names == {dependency["eventName"] for dependency in wanted["spec"]["dependencies"]}
     assert "failover-drill" in names and "reap" not in names
 

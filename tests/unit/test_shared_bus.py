@@ -61,27 +61,28 @@ def test_only_the_events_part_changes_and_the_input_is_kept(own: list[Object]) -
 
 def test_shared_namespace_gets_no_bus_calendar_or_permission(moved: list[Object]) -> None:
     assert {(item["kind"], item["metadata"]["name"].removeprefix("tiphys-shop-")) for item in shared(moved)} == {
-        ("ServiceAccount", "events"),
+        *(("ServiceAccount", name) for name in ("events", "watch")),
+        ("EventSource", "watch"),
+        ("Sensor", "alerts"),
         *((kind, name) for kind in ("EventSource", "Sensor") for name in ("runbooks", "github")),
-        *(("NetworkPolicy", name) for name in ("webhook", "sensors", "github", "github-sensor")),
+        *(("NetworkPolicy", name) for name in ("webhook", "sensors", "github", "github-sensor", "watch")),
         ("PodDisruptionBudget", "webhook"),
         ("Ingress", "webhook"),
     }
     assert {item["metadata"]["labels"][TEAM] for item in shared(moved)} == {"shop"}
 
 
-def test_team_keeps_only_the_sensor_role_so_its_cronworkflow_starts_game_days(moved: list[Object]) -> None:
+def test_team_keeps_only_the_roles_so_its_cronworkflow_starts_game_days(moved: list[Object]) -> None:
     kept = [item for item in moved if parts.part_of(item) == parts.EVENTS and item["metadata"]["namespace"] == "shop"]
     assert [(item["kind"], item["metadata"]["name"]) for item in kept] == [
-        ("Role", "tiphys-events"),
-        ("RoleBinding", "tiphys-events"),
+        (kind, name) for kind in ("Role", "RoleBinding") for name in ("tiphys-events", "tiphys-watch")
     ]
 
 
 def test_sensor_account_can_only_create_runs_and_dead_letters_for_its_team(moved: list[Object]) -> None:
     account = {"kind": "ServiceAccount", "name": "tiphys-shop-events", "namespace": "bus"}
     assert {item["spec"]["template"]["serviceAccountName"] for item in of_kind(moved, "Sensor")} == {account["name"]}
-    (binding,) = [item for item in moved if any(subject["namespace"] == "bus" for subject in item.get("subjects", []))]
+    (binding,) = [item for item in moved if account in item.get("subjects", [])]
     assert (binding["kind"], binding["metadata"]["namespace"], binding["subjects"]) == (
         "RoleBinding",
         "shop",
@@ -107,7 +108,20 @@ def test_no_event_data_can_change_the_namespace_of_a_run_or_dead_letter(moved: l
 
 def test_sensors_listen_only_to_their_own_event_source(moved: list[Object]) -> None:
     for sensor in of_kind(moved, "Sensor"):
-        assert {item["eventSourceName"] for item in sensor["spec"]["dependencies"]} == {sensor["metadata"]["name"]}
+        name = sensor["metadata"]["name"]
+        expected = {"tiphys-shop-runbooks", "tiphys-shop-watch"} if name == "tiphys-shop-alerts" else {name}
+        assert {item["eventSourceName"] for item in sensor["spec"]["dependencies"]} == expected
+
+
+def test_watch_can_only_read_the_pods_of_its_team(moved: list[Object]) -> None:
+    named = {(item["kind"], item["metadata"]["name"]): item for item in moved}
+    source, binding = named["EventSource", "tiphys-shop-watch"], named["RoleBinding", "tiphys-watch"]
+    assert source["spec"]["resource"]["servers"]["namespace"] == binding["metadata"]["namespace"] == "shop"
+    account = source["spec"]["template"]["serviceAccountName"]
+    assert binding["subjects"] == [{"kind": "ServiceAccount", "name": account, "namespace": "bus"}]
+    assert named["Role", "tiphys-watch"]["rules"] == [
+        {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}
+    ]
 
 
 @pytest.mark.parametrize("ingress", ["ingress-nginx", "ingress-alb"])
@@ -117,6 +131,7 @@ def test_every_reference_in_the_shared_namespace_names_the_team(ingress: str) ->
     specs = [item.get("spec") for item in objects if item["kind"] != "Sensor"]
     names = {text for text in strings(specs) if re.match(r"tiphys-|runbooks|github|calendar", text)}
     endings = {"runbooks", "runbooks-eventsource-svc", "github", "calendar", "webhook", "webhook-tls"}
+    endings |= {"alerts", "watch"}
     endings |= {"ingress-tls"} if ingress == "ingress-nginx" else set()
     assert names == {f"tiphys-shop-{ending}" for ending in endings}
 

@@ -62,7 +62,7 @@ def test_malformed_template_version_names_the_variable() -> None:
 
 
 def test_every_step_container_passes_the_template_version() -> None:
-    templates = [template for _, _, manifest in built() for template in manifest["spec"].get("templates", [])]
+    templates = [template for _, _, manifest in built() for template in manifest.get("spec", {}).get("templates", [])]
     containers = [template["container"] for template in templates if "container" in template]
     assert containers
     for container in containers:

@@ -8,6 +8,7 @@ from typing import Any
 
 from tiphys.install import (
     argo_config,
+    check_alerts,
     check_argo,
     check_cluster,
     check_controllers,
@@ -66,6 +67,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     if sources:
         yield from check_events.streams(events)
         yield from check_events.check(kube)
+        yield from check_alerts.check(kube, objects)
     yield from check_overlays.check(kube, objects)
     yield from check_images.check(kube, objects)
     yield check_s3.check(kube, s3)

@@ -18,7 +18,7 @@ KUSTOMIZATION = "kustomization.yaml"
 CLUSTER_WIDE = frozenset({"Namespace", "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition"})
 """The cluster-scoped kinds that Tiphys installs."""
 _T = TypeVar("_T")
-_KNOWN = frozenset({"apiVersion", "kind", "namespace", "resources", "components", "patches"})
+_KNOWN = frozenset({"apiVersion", "kind", "namespace", "resources", "components", "patches", "configurations"})
 
 
 class KustomizeError(Exception):
@@ -65,6 +65,10 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
             manifest["metadata"]["name"] = namespace
         elif manifest["kind"] not in CLUSTER_WIDE:
             manifest["metadata"]["namespace"] = namespace
+        if manifest["kind"] == "EventSource":
+            # Kustomize does this through base/namespace-fields.conf, the only entry in `configurations`.
+            for watch in manifest["spec"].get("resource", {}).values():
+                watch["namespace"] = namespace
         for subject in manifest.get("subjects", []):
             if subject["kind"] == "ServiceAccount" and subject.get("namespace") in {*old_namespaces, namespace}:
                 subject["namespace"] = namespace

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from steps.alerts.targets import INCIDENTS_LABEL
 from steps.kube.declared import CONFIG_MAP as DECLARED
 from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
 from tiphys.install import credentials, node_permissions
@@ -23,6 +24,7 @@ _FEATURES = {
     "binlogs": (BINLOGS_LABEL, "on"),
     "drills": (DRILLS_LABEL, "allowed"),
     "game days": (GAME_DAY_LABEL, "on"),
+    "incident reports": (INCIDENTS_LABEL, "on"),
 }
 
 

@@ -80,7 +80,7 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
     kind, metadata = manifest["kind"], manifest["metadata"]
     for subject in manifest.get("subjects", []):
         subject |= {"name": shared_name(subject["name"], namespace), "namespace": events_namespace}
-    if kind in ("Role", "RoleBinding") and metadata["name"] == SENSOR_ROLE:
+    if kind in ("Role", "RoleBinding"):  # They grant access to the team's namespace, so they stay there.
         return manifest
     metadata["namespace"] = events_namespace
     metadata["labels"][TEAM] = namespace

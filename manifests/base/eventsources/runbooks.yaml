@@ -33,6 +33,16 @@ spec:
       seccompProfile:
         type: RuntimeDefault
   webhook:
+    alertmanager:
+      metadata:
+        may-be-ignored: "true"
+      authSecret:
+        name: tiphys-webhook
+        key: token
+      endpoint: /alertmanager
+      maxPayloadSize: 2097152
+      method: POST
+      port: "12000"
     backup:
       authSecret:
         name: tiphys-webhook

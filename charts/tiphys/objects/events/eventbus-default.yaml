@@ -21,6 +21,7 @@ spec:
             - ALL
         readOnlyRootFilesystem: true
         runAsNonRoot: true
+    maxPayload: "4MB"
     metricsContainerTemplate:
       resources:
         requests:

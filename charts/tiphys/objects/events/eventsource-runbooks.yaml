@@ -34,6 +34,16 @@ spec:
       seccompProfile:
         type: RuntimeDefault
   webhook:
+    alertmanager:
+      metadata:
+        may-be-ignored: "true"
+      authSecret:
+        name: '@WEBHOOK_SECRET@'
+        key: token
+      endpoint: /alertmanager
+      maxPayloadSize: 2097152
+      method: POST
+      port: "12000"
     backup:
       authSecret:
         name: '@WEBHOOK_SECRET@'

@@ -113,6 +113,29 @@ rules:
     verbs:
       - get
   - apiGroups:
+      - argoproj.io
+    resources:
+      - workflows
+    verbs:
+      - get
+      - create
+  - apiGroups:
+      - argoproj.io
+    resourceNames:
+      - incident-report
+    resources:
+      - workflowtemplates
+    verbs:
+      - get
+  - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-incidents
+    resources:
+      - configmaps
+    verbs:
+      - patch
+  - apiGroups:
       - ''
     resourceNames:
       - tiphys-settings

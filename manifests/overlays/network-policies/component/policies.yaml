@@ -132,6 +132,41 @@ spec:
         - port: 6443
           protocol: TCP
 ---
+# The watch reads the servers' pods through the API server. It accepts no connections.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: tiphys-watch
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/part: events
+spec:
+  podSelector:
+    matchLabels:
+      eventsource-name: watch
+  policyTypes:
+    - Ingress
+    - Egress
+  ingress: []
+  egress:
+    - ports:
+        - port: 53
+          protocol: UDP
+        - port: 53
+          protocol: TCP
+    - to:
+        - podSelector:
+            matchLabels:
+              eventbus-name: default
+      ports:
+        - port: 4222
+          protocol: TCP
+    - ports:
+        - port: 443
+          protocol: TCP
+        - port: 6443
+          protocol: TCP
+---
 # Sensors create Workflows through the API server. They accept no connections.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -148,6 +183,7 @@ spec:
         values:
           - runbooks
           - calendar
+          - alerts
   policyTypes:
     - Ingress
     - Egress

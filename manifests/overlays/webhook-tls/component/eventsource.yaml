@@ -5,6 +5,16 @@ metadata:
   name: runbooks
 spec:
   webhook:
+    alertmanager:
+      endpoint: /alertmanager
+      method: POST
+      port: "12000"
+      serverCertSecret:
+        name: tiphys-webhook-tls
+        key: tls.crt
+      serverKeySecret:
+        name: tiphys-webhook-tls
+        key: tls.key
     backup:
       endpoint: /backup
       method: POST

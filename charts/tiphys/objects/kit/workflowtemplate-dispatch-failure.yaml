@@ -1,0 +1,202 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: dispatch-failure
+  annotations:
+    tiphys.dev/about: Starts a report if a server failed unexpectedly. The Sensor `alerts` starts it.
+    workflows.argoproj.io/description: Starts a report if a server failed unexpectedly.
+    workflows.argoproj.io/title: Dispatch a failure
+  labels:
+    app.kubernetes.io/part-of: tiphys
+    tiphys.dev/internal: "true"
+  namespace: '@NAMESPACE@'
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: pod
+        description: Name of the server's pod.
+      - name: change
+        description: Change that was observed.
+        enum:
+          - stopped
+          - deleted
+          - evicted
+          - node-lost
+      - name: at
+        description: Time of the change, or the pod's deletionTimestamp. The default is now.
+        value: Sentinel.UNSET
+      - name: grace-seconds
+        description: Grace period that is included in `at`.
+        value: "0"
+      - name: ready-since
+        description: Time since which the pod had been ready. Empty if it was not ready.
+        value: Sentinel.UNSET
+  artifactGC:
+    strategy: Never
+  entrypoint: dispatch-failure
+  hooks:
+    notify:
+      expression: workflow.status == 'Failed' || workflow.status == 'Error'
+      template: tiphys-notify-hook
+  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-alerts
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: dispatch-failure
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--pod={{inputs.parameters.pod}}"
+          - "--change={{inputs.parameters.change}}"
+          - "--at={{inputs.parameters.at}}"
+          - "--grace-seconds={{inputs.parameters.grace-seconds}}"
+          - "--ready-since={{inputs.parameters.ready-since}}"
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - dispatch-failure
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: pod
+          - name: change
+          - name: at
+          - name: grace-seconds
+          - name: ready-since
+      outputs:
+        parameters:
+          - name: run
+            description: Name of the report's run, or empty if none was started.
+            globalName: run
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/run
+          - name: skipped
+            description: Reason why no report was started.
+            globalName: skipped
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/skipped
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+    - name: tiphys-notify-hook
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  ttlStrategy:
+    secondsAfterFailure: 604800
+    secondsAfterSuccess: 3600
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
