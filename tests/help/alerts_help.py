@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import json
-import shutil
 import subprocess
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from debian_programs import ProgramUnavailable, find_or_install
 from platform_help import free_port
 from waiting import eventually
 
@@ -103,10 +103,10 @@ def server_pod(name: str, since: str) -> Object:
 @contextmanager
 def alertmanager(folder: Path, webhook_port: int, token: str) -> Iterator[Callable[[list[Object]], None]]:
     """Run Alertmanager on loopback without clustering, and yield a function that posts alerts to it."""
-    # An unpacked package does not start, because Debian's build reads its templates from a fixed path in /usr/share.
-    program = shutil.which("prometheus-alertmanager") or shutil.which("alertmanager")
-    if program is None:
-        pytest.skip("Alertmanager is not on PATH; on Debian, run: apt-get install prometheus-alertmanager")
+    try:
+        program = find_or_install("prometheus-alertmanager")
+    except ProgramUnavailable as error:
+        pytest.skip(str(error))
     webhook = {
         "url": f"http://127.0.0.1:{webhook_port}/alertmanager",
         "http_config": {"authorization": {"credentials": token}},

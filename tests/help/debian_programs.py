@@ -52,10 +52,24 @@ def _install(program: str, target: Path) -> None:
         # The packages may need a newer C library than this machine has, so the program runs with their own.
         libraries, binary = loader.parent.relative_to(part), f"root/usr/bin/{program}"
         command = f'"$here"/{libraries / loader.name} --library-path "$here"/{libraries} "$here"/{binary}'
-        (part / program).write_text(f'#!/bin/sh\nhere=${{0%/*}}\nexec {command} "$@"\n')
+        enter = 'cd "$here"/root\n' if _relocate_templates(part / binary) else ""
+        (part / program).write_text(f'#!/bin/sh\nhere=${{0%/*}}\n{enter}exec {command} "$@"\n')
         (part / program).chmod(0o755)
         subprocess.run([part / program, "--version"], check=True, capture_output=True)
         part.rename(target)
+
+
+def _relocate_templates(binary: Path) -> bool:
+    """Make Alertmanager read its templates relative to the working directory. Return False for another program.
+
+    Debian's build has no option for this path, so it is replaced in the binary by a relative path of the same length.
+    """
+    absolute, relative = b"/usr/share/prometheus/alertmanager", b"usr/share/prometheus//alertmanager"
+    content = binary.read_bytes()
+    if absolute not in content:
+        return False
+    binary.write_bytes(content.replace(absolute, relative))
+    return True
 
 
 if __name__ == "__main__":
