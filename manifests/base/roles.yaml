@@ -636,6 +636,9 @@ subjects:
     name: tiphys-incidents
     namespace: tiphys
   - kind: ServiceAccount
+    name: tiphys-notify
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-runbooks
     namespace: tiphys
   - kind: ServiceAccount
@@ -679,9 +682,6 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: tiphys-rebuilds
-    namespace: tiphys
-  - kind: ServiceAccount
-    name: tiphys-notify
     namespace: tiphys
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -35,11 +35,12 @@ def recorded(play: Play) -> list[dict[str, str]]:
 @pytest.mark.parametrize(("code", "phase"), [(0, "Succeeded"), (31, "Failed")])
 def test_every_cluster_is_recorded_with_one_pod_whatever_the_result(code: int, phase: str) -> None:
     play = run(End(code, {"cluster-metrics": TWO, "checked-at": "1798275600", "health": "critical"}))
-    assert (play.phase, [name for name in play.created if ".hooks." not in name]) == (phase, ["wf(0)"])
+    assert (play.phase, play.created[:1]) == (phase, ["wf(0)"])
+    assert ["notify" in name for name in play.created[1:]] == [True] * bool(code)
     assert recorded(play) == [{**entry, "checked-at": "1798275600"} for entry in json.loads(TWO)]
     assert outputs_of(play.workflow)["health"] == "critical"
     assert [line.plain for line in summary(play.workflow)] == ["health  critical"]
-    check_row, handler_row = (row for row in rows(play.workflow) if "hooks" not in row.name)
+    check_row, handler_row = (row for row in rows(play.workflow) if "notify" not in row.name)
     assert ("exit code 31" in check_row.message) == bool(code)
     assert (handler_row.name, handler_row.phase) == ("onExit", "Succeeded")
 
@@ -49,7 +50,8 @@ def test_every_cluster_is_recorded_with_one_pod_whatever_the_result(code: int, p
 )
 def test_nothing_is_recorded_without_clusters_or_after_a_crash(end: End, phase: str) -> None:
     play = run(end)
-    assert (play.phase, recorded(play), rows(play.workflow)[-1].phase) == (phase, [], "Succeeded")
+    (handler,) = (row for row in rows(play.workflow) if row.name == "onExit")
+    assert (play.phase, recorded(play), handler.phase) == (phase, [], "Succeeded")
 
 
 def test_loop_over_a_value_that_is_not_a_list_fails_the_run() -> None:

@@ -21,6 +21,9 @@ subjects:
     name: tiphys-incidents
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount
+    name: tiphys-notify
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-runbooks
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

@@ -14,6 +14,3 @@ subjects:
   - kind: ServiceAccount
     name: tiphys-rebuilds
     namespace: '@NAMESPACE@'
-  - kind: ServiceAccount
-    name: tiphys-notify
-    namespace: '@NAMESPACE@'
