@@ -10,7 +10,7 @@ from steps.binlogs.rows import ROW_EVENTS
 from steps.dumps.name_pattern import suggestion
 from tiphys.binlogs.shortlist import Omitted, Shortlist
 from tiphys.binlogs.summary import Change, Summary
-from tiphys.binlogs.text import counted, wrap
+from tiphys.binlogs.text import COLUMNS, counted, quoted_lines, wrap
 from tiphys.binlogs.window import Window
 
 MAX_OMITTED_LINES = 10
@@ -25,13 +25,7 @@ def list_document(shortlist: Shortlist, window: Window) -> dict[str, Any]:
         "end": iso(window.end),
         "matched": shortlist.matched,
         "transactions": [
-            {
-                "time": iso(summary.committed),
-                "gtid": str(summary.gtid),
-                "history": summary.history,
-                "changes": [{**_change_values(change), "rows": rows} for change, rows in summary.changes.items()],
-                "statement": summary.statement or None,
-            }
+            {**transaction_values(summary), "unusual": any(shortlist.rarity(summary, item) for item in summary.changes)}
             for summary in shown
         ],
         "omitted": [
@@ -41,31 +35,51 @@ def list_document(shortlist: Shortlist, window: Window) -> dict[str, Any]:
     }
 
 
+def transaction_values(summary: Summary) -> dict[str, Any]:
+    return {
+        "time": iso(summary.committed),
+        "gtid": str(summary.gtid),
+        "history": summary.history,
+        "changes": [{**_change_values(change), "rows": rows} for change, rows in summary.changes.items()],
+        "statement": summary.statement or None,
+    }
+
+
 def list_lines(shortlist: Shortlist, window: Window, tables: Sequence[str]) -> Iterator[str]:
     """Yield the result of a binlog search as text."""
     shown, omitted = shortlist.result()
     scope = f" on {', '.join(tables)}" if tables else ""
     yield from wrap(f"{counted(shortlist.matched, 'transaction')}{scope} from {window}")
-    if not shown:
-        yield from wrap("Try a longer period, such as --window 1h." + suggestion(tables, map(str, shortlist.names)))
+    if not shortlist.matched:
+        others = [] if any(shortlist.names.values()) else [str(name) for name in shortlist.names if name.table]
+        yield from wrap("Try a longer period, such as --window 1h." + suggestion(tables, others))
+    elif shortlist.only_unusual and not shown:
+        yield "None of them is unusual."
     histories = dict.fromkeys(summary.history for summary in shown)
     for history in histories:
         yield f"\nHistory {history}:" if len(histories) > 1 else ""
         for summary in shown:
             if summary.history == history:
-                yield from _transaction_lines(summary, window)
+                yield from _transaction_lines(summary, window, shortlist)
     if omitted:
         yield f"\nNot shown: {counted(shortlist.matched - len(shown), 'transaction')}"
         yield from _omitted_lines(omitted)
+        if not shortlist.only_unusual:
+            yield "The largest transactions of each table and kind of change are shown first,"
+            yield "alternating with unusual ones. To see others, use --table, --kind, --key,"
+            yield "--unusual, a shorter --window or a higher --limit."
 
 
 def restore_lines(shortlist: Shortlist, cluster: str, options: str) -> Iterator[str]:
     """Yield the restore command that undoes a transaction. `options` selects the Kubernetes cluster."""
-    gtid = shortlist.result()[0][0].gtid if shortlist.matched == 1 else "GTID"
+    shown = shortlist.result()[0]
+    gtid = shown[0].gtid if len(shown) == 1 else "GTID"
     yield "\nTo restore into a new cluster up to just before a transaction, run this command."
     yield "To keep the later transactions too, use skip-gtid instead of before-gtid."
-    yield f"  tiphys submit restore {options}--wait -p create=true -p backup=latest \\"
-    yield f"    -p from-cluster={cluster} -p cluster={cluster[:19].rstrip('-')}-restored \\"
+    start, rest = f"  tiphys submit restore {options}", "--wait -p create=true -p backup=latest \\"
+    yield from [start + rest] if len(start + rest) <= COLUMNS else [f"{start}\\", f"    {rest}"]
+    source, target = f"    -p from-cluster={cluster} ", f"-p cluster={cluster[:19].rstrip('-')}-restored \\"
+    yield from [source + target] if len(source + target) <= COLUMNS else [f"{source}\\", f"    {target}"]
     yield f"    -p before-gtid={gtid}"
 
 
@@ -73,17 +87,26 @@ def _change_values(change: Change) -> dict[str, str | None]:
     return {"kind": change.kind, "schema": change.name.schema or None, "table": change.name.table or None}
 
 
-def _transaction_lines(summary: Summary, window: Window) -> Iterator[str]:
-    yield from wrap(f"{window.format(summary.committed, 'microseconds')} {summary.gtid}", rest="  ")
-    for (kind, name), rows in summary.changes.items():
+def change_lines(summary: Summary, shortlist: Shortlist | None = None) -> Iterator[str]:
+    """Yield a line for each change of a transaction, and mark those that are unusual in `shortlist`."""
+    for change, rows in summary.changes.items():
+        kind, name = change
         if kind in ROW_EVENTS.values():
-            yield from wrap(f"{kind} {name}: {'rows not counted' if rows is None else counted(rows, 'row')}", "    ")
+            rarity = shortlist.rarity(summary, change) if shortlist else None
+            size = "rows not counted" if rows is None else counted(rows, "row")
+            mark = f" (unusual: {rarity[0]:,} of {rarity[1]:,})" if rarity else ""
+            yield from wrap(f"{kind} {name}: {size}{mark}", "    ")
         elif name.schema:
             yield from wrap(f"{kind} {name}", "    ")
     if not summary.changes:
         yield "    no changes"
+
+
+def _transaction_lines(summary: Summary, window: Window, shortlist: Shortlist) -> Iterator[str]:
+    yield from wrap(f"{window.format(summary.committed, 'microseconds')} {summary.gtid}", rest="  ")
+    yield from change_lines(summary, shortlist)
     more = "... (more with --json)" if len(summary.statement) > MAX_STATEMENT_CHARACTERS else ""
-    yield from wrap(summary.statement[:MAX_STATEMENT_CHARACTERS] + more, "    | ", "    | ")
+    yield from quoted_lines(summary.statement[:MAX_STATEMENT_CHARACTERS] + more)
 
 
 def _omitted_lines(omitted: Sequence[Omitted]) -> Iterator[str]:
@@ -92,5 +115,3 @@ def _omitted_lines(omitted: Sequence[Omitted]) -> Iterator[str]:
         yield from wrap(f"{kind} {name}".strip() + f": {counted(transactions, 'transaction')}{size}", "    ")
     if rest := omitted[MAX_OMITTED_LINES:]:
         yield f"    and {counted(len(rest), 'more line')} (all with --json)"
-    yield "The largest transactions of each table and kind of change are shown first."
-    yield "To see others, use --table, a shorter --window or a higher --limit."

@@ -15,11 +15,17 @@ import click
 
 from steps.binlogs.archive import Archive, Extent, archives_of
 from steps.binlogs.bundles import Fetched
-from steps.binlogs.documents import FOLDER, DamagedArchive, Piece
+from steps.binlogs.documents import FOLDER, DamagedArchive, Piece, iso
 from steps.binlogs.piece_file import open_file, open_piece
 from steps.binlogs.prefetch import fetch_pieces
 from steps.dumps.encryption import SECRET, VARIABLES, Keyring
+from steps.mysql.gtid import Gtid
 from steps.s3.bucket import Bucket
+from tiphys.binlogs.ddl_log import DdlLog, Place
+from tiphys.binlogs.definitions import Definitions
+from tiphys.binlogs.filters import ROW_KINDS
+from tiphys.binlogs.live import LiveServer
+from tiphys.binlogs.row_search import RowSearch
 from tiphys.binlogs.summary import Summary, summarize
 from tiphys.binlogs.window import Window
 from tiphys.runs.api import Cluster
@@ -58,13 +64,17 @@ class ArchiveReader:
         damage: Errors for the unreadable objects found so far.
     """
 
-    def __init__(self, api: Cluster, bucket: Bucket, cluster: str) -> None:
+    def __init__(self, api: Cluster, bucket: Bucket, cluster: str, live: LiveServer | None = None) -> None:
         if cluster not in archived_clusters(bucket, api.namespace):
             raise no_archive(bucket, api.namespace, cluster)
         extents, self.damage = read_extents(bucket, api.namespace, cluster)
         if not extents:
             raise ToolError(self.damage[0]) if self.damage else no_archive(bucket, api.namespace, cluster)
         self._api, self._extents = api, extents[::-1]
+        self._definitions = {
+            extent.archive.history.id: Definitions(DdlLog(extent, self._keyring_for), lambda: self._keyring, live)
+            for extent in extents
+        }
         self.end = max(extent.complete_until for extent in extents)
 
     def warnings(self, window: Window) -> list[str]:
@@ -79,14 +89,63 @@ class ArchiveReader:
             warnings.append(f"The archive covers only {self._coverage(window)}.")
         return warnings
 
-    def search(self, window: Window, found: Callable[[Summary], None]) -> None:
-        """Call `found` with each transaction in a time range, in commit order."""
+    def search(self, window: Window, found: Callable[[Summary], None], rows: RowSearch | None = None) -> None:
+        """Call `found` with each transaction in a time range, in commit order, after `rows` has seen its rows."""
+        expected = None
         for archive, (piece, content) in self._pieces(window):
-            keyring = self._keyring_for(piece)
+            keyring, history = self._keyring_for(piece), archive.history.id
             with _collecting_damage(self.damage), open_piece(archive.bucket, piece, keyring, content) as reader:
-                for transaction in reader.transactions():
-                    if window.begin <= transaction.committed <= window.end:
-                        found(summarize(transaction, reader, archive.history.id))
+                for position, transaction in enumerate(reader.transactions()):
+                    if not window.begin <= transaction.committed <= window.end:
+                        expected = None
+                        continue
+                    if rows:
+                        if expected not in ((history, piece.number, position > 0), (history, piece.number - 1, False)):
+                            rows.forget_layouts()  # The transactions that were not read may include DDL.
+                        rows.begin(self._definitions[history].layout, Place(piece.number, position, transaction.gtid))
+                    found(summary := summarize(transaction, reader, history, rows))
+                    is_last, has_ddl = position + 1 == len(piece.gtids), _has_ddl(summary)
+                    expected = None if has_ddl else (history, piece.number, not is_last)
+
+    def transaction(self, gtid: Gtid, rows: RowSearch, history: str | None = None) -> Summary:
+        """Read one transaction, which is found by a binary search of the manifests.
+
+        Raises:
+            ToolError: No history contains the transaction, or several do and `history` does not select one.
+        """
+        extent = self._extent_with(gtid, history)
+        archive = extent.archive
+        piece = archive.piece(extent.find(lambda piece: gtid in piece.known))
+        if gtid not in piece.gtids:
+            archive.piece(piece.number - 1)  # `find` skips a damaged manifest. Reading it reports the damage.
+            raise ToolError(f"the manifest that lists {gtid} is damaged. Run `tiphys binlogs status`.")
+        with open_piece(archive.bucket, piece, self._keyring_for(piece)) as reader:
+            for position, transaction in enumerate(reader.transactions()):
+                if transaction.gtid == gtid:
+                    rows.begin(self._definitions[archive.history.id].layout, Place(piece.number, position, gtid))
+                    return summarize(transaction, reader, archive.history.id, rows)
+        raise ToolError(f"{piece.file} does not contain {gtid}, although its manifest lists it")
+
+    def _extent_with(self, gtid: Gtid, history: str | None) -> Extent:
+        extents = {extent.archive.history.id: extent for extent in self._extents}
+        if history is not None and history not in extents:
+            raise ToolError(f"there is no history {history}. The histories are: {', '.join(extents)}.")
+        extents = {history: extents[history]} if history else extents
+        gaps = {name: gap for name, extent in extents.items() for gap in extent.last.gaps if gtid in gap.gtids}
+        holders = [name for name, item in extents.items() if gtid in item.last.known - item.first.before]
+        holders = [name for name in holders if name not in gaps]
+        if len(holders) == 1:
+            return extents[holders[0]]
+        if holders:
+            raise ToolError(f"{gtid} is in the histories {' and '.join(holders)}. Select one with --history.")
+        if gaps:
+            raise ToolError(f"{gtid} was never archived. The archive has a gap: {next(iter(gaps.values()))}.")
+        if older := next((extent for extent in extents.values() if gtid in extent.first.before), None):
+            raise ToolError(f"{gtid} is older than the archive, which begins at {iso(older.begin)}.")
+        raise ToolError(
+            f"{gtid} is not in the archive, which ends at {iso(self.end)}. If it was just committed, try again in a "
+            "few seconds. Otherwise check the cluster name, and copy the GTID from `tiphys binlogs list`."
+        )
 
     def export(self, window: Window, folder: Path) -> list[Piece]:
         """Write the pieces that overlap a period as binary log files, whose names sort in commit order.
@@ -163,6 +222,10 @@ class ArchiveReader:
                 "environment variable TIPHYS_BACKUP_KEY to the key."
             ) from error
         return Keyring.read({variable: secret.get(key, "") for variable, key in VARIABLES.items()})
+
+
+def _has_ddl(summary: Summary) -> bool:
+    return any(change.kind not in ROW_KINDS for change in summary.changes)
 
 
 @contextmanager

@@ -2,23 +2,32 @@
 
 Selection is round-robin over the kinds of change and, within each kind, over the tables, largest transaction first.
 A single DROP, the largest DELETE and the only UPDATE of a table are therefore all shown. The rest are counted.
+
+Within a table, unusual transactions alternate with the largest ones. A transaction is unusual if few others have its
+shape, which consists of its row count, its tables, the columns that it updates and its statement without literals.
 """
 
 from __future__ import annotations
 
 import heapq
 import math
+import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime
 from itertools import chain, zip_longest
 from typing import NamedTuple, TypeVar
 
-from steps.dumps.name_pattern import NamePattern
+from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.statements import Name
 from tiphys.binlogs.summary import Change, Summary
 
 _MOST_HARMFUL_FIRST = ("drop", "truncate", "delete", "update", "alter", "rename")
+_UNUSUAL_ONE_IN = 20
+_MAX_SHAPES = 1000
+"""The number of shapes that are tracked for each change. If there are more, a rare shape means nothing."""
+_EXACT_ROWS = 16
+_LITERALS = re.compile(r"""(?:(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|/\*.*?\*/|-?\b\d[\w.]*|NULL\b)[\s,()]*)+""")
 T = TypeVar("T")
 
 
@@ -35,6 +44,7 @@ class _Entry(NamedTuple):
     closeness: float
     position: int
     summary: Summary
+    changes: Collection[Change]
 
 
 class Shortlist:
@@ -43,30 +53,51 @@ class Shortlist:
     Args:
         moment: Among transactions of equal size, those closest to this time are preferred.
         tables: Patterns of the tables to include. If empty, all tables are included.
+        kinds: The kinds of change to include. If empty, all kinds are included.
+        only_unusual: Whether to show only unusual transactions, and those of a change that occurs at most twice.
 
     Attributes:
         matched: Number of transactions that changed an included table.
         names: Every table seen so far, and whether it is included.
     """
 
-    def __init__(self, limit: int, moment: datetime, tables: Sequence[str] = ()) -> None:
-        self._limit, self._moment = limit, moment
-        self._patterns = [NamePattern(text.lower()) for text in tables]
+    def __init__(
+        self,
+        limit: int,
+        moment: datetime,
+        tables: Sequence[str] = (),
+        kinds: frozenset[str] = frozenset(),
+        only_unusual: bool = False,
+    ) -> None:
+        self._limit, self._moment, self.only_unusual = limit, moment, only_unusual
+        self._filter, self._hides_heartbeats = ChangeFilter(tables, kinds), not tables
+        self._shapes: dict[Change, Counter[int]] = defaultdict(Counter)
+        self._examples: dict[tuple[Change, int], list[_Entry]] = defaultdict(list)
         self._best: dict[Change, list[_Entry]] = defaultdict(list)
         self._counts: Counter[Change] = Counter()
         self.matched = 0
         self.names: dict[Name, bool] = {}
 
-    def add(self, summary: Summary) -> None:
+    def add(self, summary: Summary, only: Collection[Change] | None = None) -> None:
+        """Add a transaction. If `only` is given, its other changes are ignored."""
         changes = self._wanted_changes(summary)
+        if only is not None:
+            changes = {change: rows for change, rows in changes.items() if change in only}
         self.matched += bool(changes)
         closeness = -abs((summary.committed - self._moment).total_seconds())
         for change, rows in changes.items():
             self._counts[change] += 1
-            best = self._best[change]
-            # Keep one extra entry, to report the size of the largest omitted transaction.
-            push = heapq.heappushpop if len(best) > self._limit else heapq.heappush
-            push(best, _Entry(math.inf if rows is None else rows, closeness, self.matched, summary))
+            entry = _Entry(math.inf if rows is None else rows, closeness, self.matched, summary, changes)
+            self._keep(self._best[change], entry)
+            shapes, shape = self._shapes[change], _shape(summary, change)
+            if shape in shapes or len(shapes) < _MAX_SHAPES:
+                shapes[shape] += 1
+                self._keep(self._examples[change, shape], entry)
+
+    def rarity(self, summary: Summary, change: Change) -> tuple[int, int] | None:
+        """If a change is unusual, return the number of transactions with its shape and the number with any shape."""
+        alike, total = self._shapes[change][_shape(summary, change)], self._counts[change]
+        return (alike, total) if 0 < alike * _UNUSUAL_ONE_IN <= total else None
 
     def result(self) -> tuple[list[Summary], list[Omitted]]:
         """Return the transactions to show, in commit order, and a summary of the omitted ones."""
@@ -74,27 +105,49 @@ class Shortlist:
         ranked = {change: sorted(best, reverse=True) for change, best in self._best.items()}
         for change in sorted(ranked, key=lambda change: ranked[change][0], reverse=True):
             by_kind.setdefault(change.kind, []).append(change)
-        shown: dict[int, Summary] = {}
-        for entry in _interleave(_interleave(ranked[change] for change in changes) for changes in by_kind.values()):
+        shown: dict[int, _Entry] = {}
+        candidates = {change: self._candidates(change, largest) for change, largest in ranked.items()}
+        for entry in _interleave(_interleave(candidates[change] for change in changes) for changes in by_kind.values()):
             if len(shown) == self._limit:
                 break
-            shown[entry.position] = entry.summary
-        hidden = self._counts - Counter(
-            change for summary in shown.values() for change in self._wanted_changes(summary)
-        )
+            shown[entry.position] = entry
+        hidden = self._counts - Counter(change for entry in shown.values() for change in entry.changes)
         omitted = []
         for change in _interleave(by_kind.values()):
             if hidden[change]:
                 largest = next(entry for entry in ranked[change] if entry.position not in shown)
                 omitted.append(Omitted(change, hidden[change], largest.summary.changes.get(change)))
-        return [shown[position] for position in sorted(shown)], omitted
+        return [shown[position].summary for position in sorted(shown)], omitted
+
+    def _candidates(self, change: Change, largest: list[_Entry]) -> Iterable[_Entry]:
+        schema, table = change.name
+        is_heartbeat = schema == "mysql_innodb_cluster_metadata" and "router" in table and change.kind == "update"
+        if is_heartbeat and self._hides_heartbeats:
+            return []
+        shapes, total = self._shapes[change], self._counts[change]
+        rare = [shape for shape in sorted(shapes, key=shapes.__getitem__) if shapes[shape] * _UNUSUAL_ONE_IN <= total]
+        unusual = _interleave(sorted(self._examples[change, shape], reverse=True) for shape in rare)
+        if self.only_unusual:
+            return largest if total <= 2 else unusual
+        return _interleave([largest, unusual])
+
+    def _keep(self, best: list[_Entry], entry: _Entry) -> None:
+        # Keep one extra entry, to report the size of the largest omitted transaction.
+        (heapq.heappushpop if len(best) > self._limit else heapq.heappush)(best, entry)
 
     def _wanted_changes(self, summary: Summary) -> dict[Change, int | None]:
         changes = summary.changes or {Change("empty"): None}
-        for _, name in changes:
-            if name not in self.names:
-                self.names[name] = not self._patterns or any(map(name.matches, self._patterns))
-        return {change: rows for change, rows in changes.items() if self.names[change.name]}
+        for change in changes:
+            if change.name not in self.names:
+                self.names[change.name] = self._filter.has_table(change)
+        return {change: rows for change, rows in changes.items() if change in self._filter}
+
+
+def _shape(summary: Summary, change: Change) -> int:
+    rows = summary.changes.get(change) or 0
+    size = rows if rows <= _EXACT_ROWS else _EXACT_ROWS + rows.bit_length()
+    first_statement = _LITERALS.sub("?", summary.statement[:1000]).partition(";")[0][:200]
+    return hash((size, frozenset(summary.changes), summary.updated.get(change), first_statement))
 
 
 def _interleave(groups: Iterable[Iterable[T]]) -> Iterator[T]:

@@ -7,16 +7,45 @@ import re
 from steps.binlogs.sql.statement import parse
 from steps.binlogs.sql.tokens import Name
 
-__all__ = ["Name", "classify", "without_credentials"]
+__all__ = ["Name", "classify", "damaged_tables", "holds_credentials", "without_credentials", "without_hashes"]
+
+REDACTED = "<redacted>"
 
 _CREDENTIALS = re.compile(
     r"\b(IDENTIFIED(?=\s+(?:BY|WITH)\b)|SET\s+PASSWORD\b|CONNECTION(?=\s*=?\s*['\"]mysql:)).*", re.I | re.DOTALL
 )
+_HASHES = re.compile(
+    r"\$[AB]\$[\dA-F]{3}\$.{0,120}|0x244[12]24[\dA-Fa-f]{100,}|\*[\dA-F]{40}\b"
+    r"|(?:\$(?:2[abxy]|argon2(?:id|i|d)|scrypt|pbkdf2[\w-]*|[156y])|\bpbkdf2_sha\d+)\$[\w$./+=,-]{20,}",
+    re.DOTALL,
+)
+"""The password hashes of MySQL's authentication plugins, and the common crypt formats of applications."""
+_CREDENTIAL_TABLES = ("user", "password_history", "servers", "slave_master_info")
+
+
+def holds_credentials(name: Name) -> bool:
+    """Return whether the server stores passwords or their hashes in a table."""
+    return name.schema == "mysql" and name.table in _CREDENTIAL_TABLES
+
+
+def without_hashes(text: str) -> str:
+    return _HASHES.sub(REDACTED, text)
+
+
+def damaged_tables(sql: str, default_schema: str) -> list[Name]:
+    """Return the tables, or the schema, whose earlier state a statement destroys."""
+    statement = parse(sql, default_schema)
+    if statement.verb == "RENAME" and statement.kind == "TABLE":
+        pairs = list(zip(statement.names[::2], statement.names[1::2], strict=False))
+        return [old for at, (old, _) in enumerate(pairs) if old not in (new for _, new in pairs[:at])]
+    if statement.kind == "TABLE" and statement.verb in ("DROP", "TRUNCATE", "ALTER"):
+        return list(filter(None, [*statement.names, statement.exchanged]))
+    return statement.names if (statement.verb, statement.kind) == ("DROP", "SCHEMA") else []
 
 
 def without_credentials(sql: str) -> str:
     """Truncate a statement at its first password or hash, because the end of that literal depends on the SQL mode."""
-    return _CREDENTIALS.sub(r"\1 <redacted>", sql)
+    return without_hashes(_CREDENTIALS.sub(rf"\1 {REDACTED}", sql))
 
 
 def classify(sql: str, default_schema: str) -> tuple[str, list[Name]]:

@@ -5,16 +5,18 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
-from steps.binlogs.events import QUERY, BinlogReader, Transaction
+from steps.binlogs.events import HEADER, QUERY, BinlogReader, Event, Transaction, packed_integer
 from steps.binlogs.payload import plain_events
+from steps.binlogs.row_images import read_rows
 from steps.binlogs.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, count_rows, read_table_map
 from steps.binlogs.sql.query_event import read_query
 from steps.mysql.gtid import Gtid
-from tiphys.binlogs.statements import Name, classify, without_credentials
+from tiphys.binlogs.statements import REDACTED, Name, classify, damaged_tables, holds_credentials, without_credentials
 
 STATEMENT_CHARACTERS = 8192
+_ROWS_QUERY, _FIRST_V2_EVENT = 29, 30
 _TRANSACTION_CONTROL = re.compile(r"BEGIN|COMMIT|ROLLBACK|SAVEPOINT|XA START|XA END")
 
 
@@ -31,7 +33,10 @@ class Summary:
 
     Attributes:
         changes: The row count of each change, or None for a statement or if the rows could not be counted.
-        statement: The DDL text without credentials. Long text is truncated and ends with an ellipsis.
+        statement: The logged statements without credentials. Long text is truncated and ends with an ellipsis.
+        damaged: The tables, or the schema, whose earlier state the DDL destroys.
+        incomplete: Whether a row image lacks columns.
+        updated: For each updated table, the positions of the columns that changed in its first row.
     """
 
     gtid: Gtid
@@ -39,24 +44,69 @@ class Summary:
     history: str
     changes: dict[Change, int | None] = field(default_factory=dict)
     statement: str = ""
+    damaged: list[Name] = field(default_factory=list)
+    incomplete: bool = False
+    updated: dict[Change, tuple[int, ...]] = field(default_factory=dict)
 
 
-def summarize(transaction: Transaction, reader: BinlogReader, history: str) -> Summary:
+class RowConsumer(Protocol):
+    """Receives the row events of a transaction while it is summarized."""
+
+    def wants(self, change: Change) -> bool: ...
+
+    def add(self, event: Event, table_map: Event, table: TableMap, checksum_bytes: int, count: int | None) -> None: ...
+
+
+def summarize(
+    transaction: Transaction, reader: BinlogReader, history: str, consumer: RowConsumer | None = None
+) -> Summary:
     """Read the events of the transaction that `reader` has just yielded."""
-    summary = Summary(transaction.gtid, transaction.committed, history)
-    tables: dict[bytes, TableMap] = {}
-    for event in plain_events(transaction.events, reader.checksum_bytes):
+    summary, checksum_bytes = Summary(transaction.gtid, transaction.committed, history), reader.checksum_bytes
+    tables: dict[bytes, tuple[Event, TableMap]] = {}
+    encoding = "utf-8"
+    for event in plain_events(transaction.events, checksum_bytes):
         code = event.type
         if code == TABLE_MAP:
-            tables[event.data[TABLE_ID]] = read_table_map(event, reader.checksum_bytes)
-        elif code in ROW_EVENTS and (table := tables.get(event.data[TABLE_ID])):
-            change = Change(ROW_EVENTS[code], Name(table.schema, table.table))
-            before, rows = summary.changes.get(change, 0), count_rows(event, table, reader.checksum_bytes)
-            summary.changes[change] = None if before is None or rows is None else before + rows
+            tables[event.data[TABLE_ID]] = event, read_table_map(event, checksum_bytes)
+        elif code in ROW_EVENTS and event.data[TABLE_ID] in tables:
+            _add_rows(summary, event, *tables[event.data[TABLE_ID]], checksum_bytes, consumer)
         elif code == QUERY:
-            query = read_query(event, reader.checksum_bytes, whole=False)
+            query = read_query(event, checksum_bytes, whole=False)
+            encoding = query.encoding  # BEGIN has the character set of the statements that follow.
             _add_statement(summary, query.schema, query.readable)
+        elif code == _ROWS_QUERY:
+            end = len(event.data) - (0 if event.rest else checksum_bytes)
+            _add_text(
+                summary, event.data[HEADER.size + 1 : end][: 8 * STATEMENT_CHARACTERS].decode(encoding, "replace")
+            )
+    if summary.statement and any(holds_credentials(name) and rows for (_, name), rows in summary.changes.items()):
+        summary.statement = REDACTED
     return summary
+
+
+def _add_rows(
+    summary: Summary, event: Event, table_map: Event, table: TableMap, checksum_bytes: int, consumer: RowConsumer | None
+) -> None:
+    change = Change(ROW_EVENTS[event.type], Name(table.schema, table.table))
+    consumer = consumer if consumer and consumer.wants(change) else None
+    if consumer and event.rest:
+        event = Event(b"".join([event.data, *event.rest]))  # The chunks can be read only once.
+    before, rows = summary.changes.get(change, 0), count_rows(event, table, checksum_bytes)
+    summary.changes[change] = None if before is None or rows is None else before + rows
+    summary.incomplete |= not _has_all_columns(event)
+    if change.kind == "update" and before == 0 and rows and not event.rest:
+        summary.updated[change] = tuple(next(read_rows(event, table, checksum_bytes)).changed)
+    if consumer:
+        consumer.add(event, table_map, table, checksum_bytes, rows)
+
+
+def _has_all_columns(event: Event) -> bool:
+    at = TABLE_ID.stop + 2
+    extra = int.from_bytes(event.data[at : at + 2], "little") if event.type >= _FIRST_V2_EVENT else 0
+    count, at = packed_integer(event.data, at + extra)
+    size, everything = (count + 7) // 8, (1 << count) - 1
+    starts = (at, at + size) if ROW_EVENTS[event.type] == "update" else (at,)
+    return all(int.from_bytes(event.data[at : at + size], "little") & everything == everything for at in starts)
 
 
 def _add_statement(summary: Summary, schema: str, sql: str) -> None:
@@ -64,5 +114,11 @@ def _add_statement(summary: Summary, schema: str, sql: str) -> None:
         return
     kind, names = classify(sql, schema)
     summary.changes |= {Change(kind, name): None for name in names or [Name()]}
-    text = "; ".join(filter(None, [summary.statement, without_credentials(sql)]))
-    summary.statement = text if len(text) <= STATEMENT_CHARACTERS else text[:STATEMENT_CHARACTERS] + "..."
+    summary.damaged += damaged_tables(sql, schema)
+    _add_text(summary, sql)
+
+
+def _add_text(summary: Summary, sql: str) -> None:
+    if len(summary.statement) <= STATEMENT_CHARACTERS:
+        text = "; ".join(filter(None, [summary.statement, without_credentials(sql)]))
+        summary.statement = text if len(text) <= STATEMENT_CHARACTERS else text[:STATEMENT_CHARACTERS] + "..."

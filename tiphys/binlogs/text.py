@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 import textwrap
 
+from rich.cells import chop_cells
+
 COLUMNS = 80
 
 
@@ -12,13 +14,25 @@ def wrap(text: str, first: str = "", rest: str | None = None) -> list[str]:
     """Return indented lines with control characters escaped. Words are not split, so that a GTID can be copied."""
     spaced = re.sub(r"[ \t\r\n]+", " ", text)
     return textwrap.wrap(
-        "".join(char if char.isprintable() else ascii(char)[1:-1] for char in spaced),
+        printable(spaced),
         COLUMNS,
         initial_indent=first,
         subsequent_indent=" " * len(first) if rest is None else rest,
         break_long_words=False,
         break_on_hyphens=False,
     )
+
+
+def printable(text: str) -> str:
+    """Replace control characters with escape sequences."""
+    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)
+
+
+def quoted_lines(sql: str) -> list[str]:
+    """Return a statement as lines that start with a bar. Words that are too long for a line are split."""
+    bar = "    | "
+    lines = (line.removeprefix(bar) for line in wrap(sql, bar, bar))
+    return [bar + part for line in lines for part in chop_cells(line, COLUMNS - len(bar))]
 
 
 def counted(number: int, noun: str) -> str:

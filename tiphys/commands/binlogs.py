@@ -1,4 +1,4 @@
-"""``tiphys binlogs list``, ``status`` and ``export``, which read the binlog archive directly from the bucket."""
+"""``tiphys binlogs list``, ``show``, ``status`` and ``export``, which read the binlog archive from the bucket."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 import shlex
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -17,6 +17,11 @@ from tiphys.commands.runs import cluster_options
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import ToolError
 
+if TYPE_CHECKING:
+    from tiphys.binlogs.remedies import Remedy
+    from tiphys.binlogs.row_search import RowSearch
+    from tiphys.binlogs.summary import Summary
+
 _json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _name = click.option(
     "-c", "--cluster", "name", metavar="NAME", required=True, help="MySQL cluster, which need not exist any more."
@@ -26,7 +31,7 @@ _name = click.option(
 def _period_options(function: Callable[..., Any]) -> Callable[..., Any]:
     for name, metavar, text in (
         ("--until", "TIME", "End of the period. [default: the end of the archive]"),
-        ("--since", "TIME", "Start of the period, instead of --around."),
+        ("--since", "TIME", "Start of the period, instead of --around, such as 1h for an hour ago."),
         (
             "--window",
             "DURATION",
@@ -36,13 +41,35 @@ def _period_options(function: Callable[..., Any]) -> Callable[..., Any]:
             "--around",
             "TIME",
             (
-                "Middle of the period, with a time zone, such as 2026-12-18T10:00+09:00. [default: the end of the "
-                "archive]"
+                "Middle of the period, such as 10m (ago), 21:58 (local time) or 2026-12-18T10:00+09:00. [default: the "
+                "end of the archive]"
             ),
         ),
     ):
         function = click.option(name, metavar=metavar, help=text)(function)
     return function
+
+
+def _filter_options(function: Callable[..., Any]) -> Callable[..., Any]:
+    for names, metavar, text in (
+        (
+            ("--key", "keys"),
+            "VALUE",
+            "Only the row of --table with this primary key, such as 4711, or 7,eu for a composite key. COLUMN=VALUE "
+            "compares any column.",
+        ),
+        (("--kind", "kinds"), "KIND", "Only insert, update, delete or ddl, or a statement such as drop."),
+        (("--table", "tables"), "SCHEMA.TABLE", "Only changes to this table. * is a wildcard."),
+    ):
+        function = click.option(*names, metavar=metavar, multiple=True, help=f"{text} Repeatable.")(function)
+    return function
+
+
+_mysql = click.option(
+    "--mysql",
+    metavar="HOST:PORT",
+    help="Address of the live cluster, for column names that are in neither a backup nor the archive.",
+)
 
 
 @click.group()
@@ -53,17 +80,13 @@ def binlogs() -> None:
 @binlogs.command("list")
 @_name
 @_period_options
-@click.option(
-    "--table",
-    "tables",
-    metavar="SCHEMA.TABLE",
-    multiple=True,
-    help="List only transactions that change this table or its schema. * is a wildcard. Repeatable.",
-)
+@_filter_options
+@click.option("--unusual", is_flag=True, help="Show only transactions that differ from the routine ones.")
 @click.option(
     "--limit", type=click.IntRange(min=1), default=20, show_default=True, help="Maximum number of transactions to show."
 )
 @_json
+@_mysql
 @endpoint_option
 @cluster_options
 def list_transactions(
@@ -73,35 +96,119 @@ def list_transactions(
     limit: int,
     as_json: bool,
     endpoint: str | None,
+    kinds: tuple[str, ...] = (),
+    keys: tuple[str, ...] = (),
+    unusual: bool = False,
+    mysql: str | None = None,
     **period: str | None,
 ) -> None:
     """List transactions, to find the GTID of a mistake.
 
-    The whole period is always searched. If more than --limit transactions match, the largest of each kind and table are
-    shown, and the rest are counted. Exits with 1 if part of the archive is damaged.
+    The whole period is always searched. If more than --limit transactions match, the largest and the unusual ones of
+    each kind and table are shown, and the rest are counted. Exits with 1 if part of the archive is damaged, or if --key
+    cannot be compared with some rows.
     """
+    from tiphys.binlogs.filters import parse_kinds
     from tiphys.binlogs.listing import list_document, list_lines, restore_lines
+    from tiphys.binlogs.live import LiveServer
     from tiphys.binlogs.reading import ArchiveReader
+    from tiphys.binlogs.remedies import Remedy, remedies, shell_word
     from tiphys.binlogs.shortlist import Shortlist
     from tiphys.runs.s3 import bucket_of
 
-    for table in tables:
-        if "." not in table.strip("."):
-            raise click.UsageError(f"--table={table} is incomplete: use SCHEMA.TABLE, 'SCHEMA.*' or '*.TABLE'")
+    if keys and not tables:
+        raise click.UsageError("--key needs a table. Add --table SCHEMA.TABLE.")
+    rows, live = _row_search(tables, kinds, keys, 0), LiveServer(cluster, name, mysql) if mysql else None
     with bucket_of(cluster, endpoint) as bucket:
-        reader = ArchiveReader(cluster, bucket, name)
-        window = parse_window(reader.end, **period)
-        warnings, shortlist = reader.warnings(window), Shortlist(limit, window.focus, tables)
-        reader.search(window, shortlist.add)
+        reader = ArchiveReader(cluster, bucket, name, live)
+        window = parse_window(reader.end, now=None, **period)
+        warnings = reader.warnings(window)
+        shortlist = Shortlist(limit, window.focus, tables, parse_kinds(kinds), unusual)
+
+        def add_if_key_matches(summary: Summary) -> None:
+            # TRUNCATE and DROP remove every row, although they log none.
+            emptied = {change for change in summary.changes if change.kind in ("truncate", "drop") and summary.damaged}
+            shortlist.add(summary, rows.hits | emptied)
+
+        reader.search(window, add_if_key_matches if keys else shortlist.add, rows if keys else None)
+    shown, options = shortlist.result()[0], _given_options("kubeconfig", "namespace")
+    commands = remedies(shown, name, options, _program())
     if as_json:
         document = {**list_document(shortlist, window), "warnings": warnings, "damage": reader.damage}
-        click.echo(json.dumps(document, indent=2))
+        click.echo(json.dumps(document | _shared_values(rows, commands), indent=2))
     else:
         _echo(list_lines(shortlist, window, tables))
         _warn(warnings)
-        if shortlist.matched:
-            _echo(restore_lines(shortlist, name, _given_cluster_options()))
+        if shown:
+            _echo(restore_lines(shortlist, name, "".join(f"{option} " for option in options)))
+            words = [
+                f"{_program()} binlogs show {shown[0].gtid if len(shown) == 1 else 'GTID'}",
+                f"-c {shell_word(name)}",
+            ]
+            words += _given_options("kubeconfig", "namespace", "endpoint", "mysql")
+            if keys:
+                words += [f"--table {shell_word(table)}" for table in tables]
+                words += [f"--key {shell_word(key)}" for key in keys]
+            has_rows = any(any(summary.changes.values()) for summary in shown)
+            _echo_commands([Remedy("To see the changed rows:", words)] * has_rows + commands)
     _fail_on(reader.damage)
+    _fail_on_unchecked(rows)
+
+
+@binlogs.command("show")
+@click.argument("gtid")
+@_name
+@_filter_options
+@click.option(
+    "--limit", type=click.IntRange(min=1), default=10, show_default=True, help="Maximum number of rows to show."
+)
+@click.option("--history", metavar="ID", help="History to read, if the cluster has reused the GTID.")
+@_json
+@_mysql
+@endpoint_option
+@cluster_options
+def show_transaction(
+    cluster: Cluster,
+    gtid: str,
+    name: str,
+    tables: tuple[str, ...],
+    kinds: tuple[str, ...],
+    keys: tuple[str, ...],
+    limit: int,
+    history: str | None,
+    as_json: bool,
+    mysql: str | None,
+    endpoint: str | None,
+) -> None:
+    """Show the statement and rows of one transaction.
+
+    An asterisk marks each column that an update changed. Column names come from the binary log, or from a backup and
+    the archived DDL. If they are unknown, the columns are shown as @1, @2 and so on.
+    """
+    from steps.binlogs.values import parse_gtids
+    from steps.errors import BadParameters
+    from tiphys.binlogs.live import LiveServer
+    from tiphys.binlogs.reading import ArchiveReader
+    from tiphys.binlogs.remedies import remedies
+    from tiphys.binlogs.showing import show_document, show_lines
+    from tiphys.runs.s3 import bucket_of
+
+    try:
+        gtids = parse_gtids("GTID", gtid)
+    except BadParameters as error:
+        raise click.UsageError(str(error)) from None
+    if len(gtids) != 1:
+        raise click.UsageError(f"GTID={gtid} names {len(gtids)} transactions. Specify exactly one.")
+    rows, live = _row_search(tables, kinds, keys, limit), LiveServer(cluster, name, mysql) if mysql else None
+    with bucket_of(cluster, endpoint) as bucket:
+        summary = ArchiveReader(cluster, bucket, name, live).transaction(next(iter(gtids)), rows, history)
+    commands = remedies([summary], name, _given_options("kubeconfig", "namespace"), _program(), with_fallback=True)
+    if as_json:
+        click.echo(json.dumps(show_document(summary, rows) | _shared_values(rows, commands), indent=2))
+    else:
+        _echo(show_lines(summary, rows))
+        _echo_commands(commands)
+    _fail_on_unchecked(rows)
 
 
 @binlogs.command("status")
@@ -156,7 +263,7 @@ def export_files(cluster: Cluster, name: str, folder: Path, endpoint: str | None
 
     with bucket_of(cluster, endpoint) as bucket:
         reader = ArchiveReader(cluster, bucket, name)
-        window = parse_window(reader.end, **period)
+        window = parse_window(reader.end, now=None, **period)
         warnings = reader.warnings(window)
         pieces = reader.export(window, folder)
     if pieces:
@@ -169,9 +276,40 @@ def export_files(cluster: Cluster, name: str, folder: Path, endpoint: str | None
     _fail_on(reader.damage)
 
 
-def _given_cluster_options() -> str:
+def _row_search(tables: Sequence[str], kinds: Sequence[str], keys: Sequence[str], limit: int) -> RowSearch:
+    from tiphys.binlogs.filters import ChangeFilter, parse_kinds
+    from tiphys.binlogs.row_search import RowSearch
+
+    for table in tables:
+        if "." not in table.strip("."):
+            raise click.UsageError(f"--table={table} is incomplete: use SCHEMA.TABLE, 'SCHEMA.*' or '*.TABLE'")
+    return RowSearch(ChangeFilter(tables, parse_kinds(kinds)), keys, limit)
+
+
+def _program() -> str:
+    home = click.get_current_context().find_root().params.get("home")
+    return f"tiphys --home {shlex.quote(str(home))}" if home else "tiphys"
+
+
+def _given_options(*names: str) -> list[str]:
     params = click.get_current_context().params
-    return "".join(f"--{name} {shlex.quote(params[name])} " for name in ("kubeconfig", "namespace") if params[name])
+    return [f"--{name} {shlex.quote(params[name])}" for name in names if params[name]]
+
+
+def _shared_values(rows: RowSearch, commands: Sequence[Remedy]) -> dict[str, Any]:
+    unchecked = [{**name._asdict(), "reason": reason} for name, reason in rows.unchecked.items()]
+    return {"unchecked": unchecked, "commands": [" ".join(command.words) for command in commands]}
+
+
+def _echo_commands(commands: Sequence[Remedy]) -> None:
+    if commands:
+        _echo(["", *(line for command in commands for line in command.lines())])
+
+
+def _fail_on_unchecked(rows: RowSearch) -> None:
+    if rows.unchecked:
+        _warn(f"{name} was not fully searched: {reason}" for name, reason in rows.unchecked.items())
+        raise ToolError(f"the result is incomplete for {counted(len(rows.unchecked), 'table')}")
 
 
 def _echo(lines: Iterable[str]) -> None:

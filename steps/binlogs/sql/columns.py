@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import re
+from dataclasses import dataclass, field
 
 from steps.binlogs.sql.tokens import Cursor
 
@@ -38,6 +39,7 @@ _WIDTH_IS_COSMETIC = frozenset({1, 2, 3, 8, 9, 13})
 _WITH_CHARSET = frozenset({*_TEXTS, "VARCHAR", "VARCHARACTER", "CHAR", "CHARACTER"})
 _CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
 _MAX_FLOAT_PRECISION = 24
+_ESCAPES = {"0": "\0", "b": "\b", "n": "\n", "r": "\r", "t": "\t", "Z": "\x1a", "%": "\\%", "_": "\\_"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +55,8 @@ class Column:
         constant_default: Whether the column has a default that is not an expression or the current time.
         computed_default: Whether the default is an expression or the current time.
         on_update: Whether the column has ON UPDATE CURRENT_TIMESTAMP.
+        written_name: The name in its original case.
+        labels: The values of an ENUM or SET, or empty if they are not plain string literals.
     """
 
     id: str
@@ -66,6 +70,8 @@ class Column:
     generated: bool = False
     auto_increment: bool = False
     on_update: bool = False
+    written_name: str = field(default="", compare=False)
+    labels: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def storage(self) -> tuple[object, ...]:
@@ -81,12 +87,13 @@ class Column:
 
 def read_column(cursor: Cursor, column_id: str, table_charset: str) -> Column:
     """Read a column's name and definition."""
-    name = cursor.take().value.lower()
+    name = cursor.take().value
     national = bool(cursor.accept("NATIONAL"))
     word = cursor.take().word
     if word in ("CHAR", "CHARACTER", "NCHAR") and cursor.accept("VARYING", "VARCHAR"):
         word = "VARCHAR"
-    code, details = _CODES.get(word, 0), [token.value for token in cursor.group().tokens]
+    arguments = cursor.group()
+    code, details = _CODES.get(word, 0), [token.value for token in arguments.tokens]
     if word == "FLOAT" and len(details) == 1 and int(details[0]) > _MAX_FLOAT_PRECISION:
         code = _CODES["DOUBLE"]
     if code in _WIDTH_IS_COSMETIC:
@@ -105,7 +112,7 @@ def read_column(cursor: Cursor, column_id: str, table_charset: str) -> Column:
     charset = "utf8mb3" if national else read_charset(cursor.rest()) or table_charset
     return Column(
         id=column_id,
-        name=name,
+        name=name.lower(),
         code=code,
         details=tuple(details),
         charset=charset if word in _WITH_CHARSET else None,
@@ -115,7 +122,21 @@ def read_column(cursor: Cursor, column_id: str, table_charset: str) -> Column:
         generated=generated,
         auto_increment=serial or "AUTO_INCREMENT" in words,
         on_update=any(("UPDATE", value) in pairs for value in _CURRENT_TIME),
+        written_name=name,
+        labels=_labels(arguments) if word in ("ENUM", "SET") else (),
     )
+
+
+def _labels(arguments: Cursor) -> tuple[str, ...]:
+    labels = []
+    for part in arguments.split():
+        if len(part.tokens) != 1 or (token := part.take()).word:
+            return ()
+        text = token.value
+        if token.escapes:
+            text = re.sub(r"\\(.)", lambda match: _ESCAPES.get(match[1], match[1]), text, flags=re.DOTALL)
+        labels.append(text.rstrip(" "))
+    return tuple(labels)
 
 
 def attribute_words(cursor: Cursor) -> list[str]:

@@ -217,7 +217,7 @@ class _Builder:
         kind = clause.accept("COLUMN", "INDEX", "KEY")
         old, new = clause.peek().value.lower(), clause.peek(2).value.lower()
         if kind == "COLUMN":
-            self.existing[old] = replace(self.existing[old], name=new)
+            self.existing[old] = replace(self.existing[old], name=new, written_name=clause.peek(2).value)
         elif kind and old in self.unique:
             self.unique[new] = self.unique.pop(old)
 

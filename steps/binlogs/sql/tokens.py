@@ -41,12 +41,14 @@ class Token(NamedTuple):
         value: The text without its quotes.
         start: Offset of the token in the statement.
         end: Offset after the token.
+        escapes: Whether a backslash in `value` starts an escape sequence.
     """
 
     word: str = ""
     value: str = ""
     start: int = 0
     end: int = 0
+    escapes: bool = False
 
 
 _END = Token()
@@ -71,7 +73,8 @@ def tokenize(sql: str, sql_mode: int = 0) -> list[Token]:
     tokens = []
     for match in _pattern(sql_mode & (ANSI_QUOTES | NO_BACKSLASH_ESCAPES)).finditer(sql):
         if text := match[1]:
-            tokens.append(Token("", text[1:-1].replace(text[0] * 2, text[0]), *match.span()))
+            escapes = text[0] != "`" and not sql_mode & NO_BACKSLASH_ESCAPES
+            tokens.append(Token("", text[1:-1].replace(text[0] * 2, text[0]), *match.span(), escapes))
         elif word := match[2]:
             tokens.append(Token(word.upper(), word, *match.span()))
     return tokens

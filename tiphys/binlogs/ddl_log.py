@@ -1,0 +1,109 @@
+"""Reads the DDL of a binlog history on demand, in either direction from a transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from itertools import islice
+from typing import NamedTuple
+
+from steps.binlogs.archive import Extent
+from steps.binlogs.bundles import Fetched
+from steps.binlogs.documents import DamagedArchive, Piece
+from steps.binlogs.events import CHUNK_BYTES, QUERY
+from steps.binlogs.payload import plain_events
+from steps.binlogs.piece_file import open_file, open_piece
+from steps.binlogs.prefetch import fetch_pieces
+from steps.binlogs.sql.query_event import Query, is_begin, read_query
+from steps.dumps.encryption import Keyring
+from steps.mysql.gtid import Gtid, GtidSet
+
+_VERBS = (b"alter", b"create", b"drop", b"rename")
+_MAX_PIECES_AHEAD = 256
+
+
+class Place(NamedTuple):
+    """A transaction with the number of its piece and its position in that piece."""
+
+    piece: int
+    position: int
+    gtid: Gtid
+
+
+class Ddl(NamedTuple):
+    place: Place
+    query: Query
+
+
+class Stretch(NamedTuple):
+    """The DDL of one piece.
+
+    Attributes:
+        known: All transactions up to the end of the piece, or None if its manifest is damaged.
+        problem: The reason why the piece may contain DDL that cannot be read.
+    """
+
+    known: GtidSet | None
+    statements: list[Ddl]
+    problem: str = ""
+
+
+class DdlLog:
+    """Caches the DDL of the pieces that have been read."""
+
+    def __init__(self, extent: Extent, keyring_for: Callable[[Piece], Keyring | None]) -> None:
+        self.extent, self._keyring_for = extent, keyring_for
+        self._stretches: dict[int, Stretch] = {}
+
+    def before(self, place: Place) -> Iterator[Stretch]:
+        """Yield the DDL before a transaction, newest first, and finally the unarchived start of the history."""
+        for stretch in self._read(range(place.piece, self.extent.first.number - 1, -1)):
+            yield stretch._replace(statements=[ddl for ddl in reversed(stretch.statements) if ddl.place < place])
+        yield Stretch(self.extent.first.before, [], "the archive does not reach back to its CREATE TABLE")
+
+    def after(self, place: Place) -> Iterator[Stretch]:
+        """Yield the DDL after a transaction, oldest first."""
+        for stretch in self._read(range(place.piece, self.extent.last.number + 1)):
+            yield stretch._replace(statements=[ddl for ddl in stretch.statements if ddl.place > place])
+
+    def _read(self, numbers: range) -> Iterator[Stretch]:
+        ahead = 1  # Start small, because the caller usually stops early.
+        for index, number in enumerate(numbers):
+            if number not in self._stretches:
+                block = numbers[index : index + ahead]
+                block, ahead = range(min(block), max(block) + 1), min(2 * ahead, _MAX_PIECES_AHEAD)
+                with closing(fetch_pieces(self.extent.archive, block, lambda _: True)) as fetched:
+                    self._stretches.update(zip(block, map(self._stretch, fetched), strict=True))
+            yield self._stretches[number]
+
+    def _stretch(self, item: Fetched | DamagedArchive) -> Stretch:
+        if isinstance(item, DamagedArchive):
+            return Stretch(None, [], "a damaged part of the archive may contain DDL")
+        piece = item.piece
+        if not piece.file:
+            return Stretch(piece.known, [], "a gap in the archive may contain DDL" if piece.gaps else "")
+        try:
+            return Stretch(piece.known, list(self._statements(item)) if self._may_have_ddl(item) else [])
+        except DamagedArchive:
+            return Stretch(piece.known, [], "a damaged part of the archive may contain DDL")
+
+    def _may_have_ddl(self, item: Fetched) -> bool:
+        """Search the bytes of a piece for DDL keywords, which is much faster than parsing its events."""
+        with open_file(self.extent.archive.bucket, item.piece, self._keyring_for(item.piece), item.content) as file:
+            text = b""
+            while chunk := file.read(CHUNK_BYTES):
+                text = text[-8:] + chunk.lower()
+                if any(verb in text for verb in _VERBS):
+                    return True
+        return False
+
+    def _statements(self, item: Fetched) -> Iterator[Ddl]:
+        piece = item.piece
+        with open_piece(self.extent.archive.bucket, piece, self._keyring_for(piece), item.content) as reader:
+            for position, transaction in enumerate(reader.transactions()):
+                # DDL follows the GTID event directly, or after BEGIN in CREATE TABLE ... SELECT.
+                for event in islice(plain_events(transaction.events, reader.checksum_bytes), 3):
+                    if event.type == QUERY and not is_begin(event, reader.checksum_bytes):
+                        query = read_query(event, reader.checksum_bytes)
+                        if not query.sql.startswith(("XA ", "SAVEPOINT", "COMMIT")):
+                            yield Ddl(Place(piece.number, position, transaction.gtid), query)

@@ -1,0 +1,215 @@
+"""Finds the definition that a table had at the time of a transaction, to name the columns of its row events.
+
+The first choice is the newest earlier backup or CREATE TABLE statement, with all DDL since then applied. The second is
+a later backup or the live server, if no DDL has changed the table in between. A definition is used only if the archive
+is complete between its source and the transaction, and if it matches the table map.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import cached_property
+from itertools import pairwise
+from typing import NamedTuple
+
+from steps.binlogs.spans import belongs_to, gtids_of
+from steps.binlogs.sql.definition import Definition, alter_definition, create_definition
+from steps.binlogs.sql.statement import Statement, parse
+from steps.binlogs.sql.tokens import Name
+from steps.dumps import ddl_reader
+from steps.dumps.catalog import Backup, finished_backups
+from steps.dumps.encryption import Keyring
+from steps.dumps.layout import backup_prefix
+from steps.dumps.metadata import read_plan
+from steps.dumps.source import S3Source
+from steps.errors import BadParameters, StepError
+from steps.mysql.gtid import GtidSet
+from tiphys.binlogs.ddl_log import Ddl, DdlLog, Place
+from tiphys.binlogs.live import LiveServer
+from tiphys.binlogs.table_layout import Layout, named_layout
+from tiphys.runs.errors import ToolError
+
+
+class _Unknown(Exception):
+    """The definition cannot be determined. The message says why."""
+
+
+class _Known(NamedTuple):
+    """A definition, its source, and an upper bound on the hidden columns of its functional indexes."""
+
+    definition: Definition
+    source: str
+    max_hidden: int
+
+
+class Definitions:
+    """The table definitions of one binlog history."""
+
+    def __init__(self, log: DdlLog, keyring: Callable[[], Keyring | None], live: LiveServer | None = None) -> None:
+        self._log, self._keyring, self._live = log, keyring, live
+        self._in_backups: dict[tuple[str, Name], _Known | None] = {}
+
+    def layout(self, name: Name, logged: Layout, place: Place) -> Layout:
+        """Return the layout of a table map with column names, or with the reason why they are unknown."""
+        if logged.source:
+            return logged
+        problems = []
+        for find in (self._earlier, self._from_later_backup, self._from_live_server):
+            try:
+                if known := find(name, place):
+                    if layout := named_layout(logged, *known):
+                        return layout
+                    # The table was changed without being logged, so no other source can be trusted either.
+                    problems.append(f"the definition from {known.source} does not match the logged column types")
+                    break
+            except (_Unknown, StepError, ToolError) as error:
+                problems.append(str(error).rstrip("."))
+        if not self._backups:
+            problems.append("there is no backup")
+        return replace(logged, problem="; ".join(dict.fromkeys(problems)) or "its CREATE TABLE was not found")
+
+    @cached_property
+    def _backups(self) -> list[tuple[Backup, GtidSet]]:
+        archive = self._log.extent.archive
+        try:
+            backups = finished_backups(archive.bucket)
+        except StepError:  # The user may have access only to the archive.
+            return []
+        return [(item, gtids_of(item)) for item in backups if belongs_to(replace(item, include=()), archive.history)]
+
+    def _earlier(self, name: Name, place: Place) -> _Known | None:
+        """Walk back to the table's origin, then apply the DDL on the way. Return None if the table did not exist."""
+        backups = [item for item in self._backups if place.gtid not in item[1]]
+        later: list[tuple[Ddl, Statement]] = []
+        for known, ddl, problem in self._steps_back(place):
+            while backups and known is not None and backups[0][1].contains(known):
+                backup = backups.pop(0)[0]
+                try:
+                    origin = self._in_backup(backup, name)
+                except (StepError, ToolError):  # An older backup or the archive may still have the definition.
+                    continue
+                if origin or not backup.selection:
+                    return self._applied(origin, later)
+            if problem:
+                raise _Unknown(problem)
+            if ddl and (statement := _concerning(ddl, name)):
+                if statement.verb == "RENAME" or (statement.verb == "ALTER" and statement.new_name):
+                    if (old := _name_before(statement, name)) is None:
+                        break
+                    name = old
+                if statement.verb == "DROP" or statement.kind == "SCHEMA":
+                    break
+                later.append((ddl, statement))
+                if (statement.verb, statement.kind) == ("CREATE", "TABLE") and "IF" not in statement.modifiers:
+                    break
+        return self._applied(None, later)
+
+    def _steps_back(self, place: Place) -> Iterator[tuple[GtidSet | None, Ddl | None, str]]:
+        """Yield each step back with the transactions that a backup must contain to make that step unnecessary."""
+        for stretch in self._log.before(place):
+            yield stretch.known, None, stretch.problem
+            yield from ((GtidSet.of([ddl.place.gtid]), ddl, "") for ddl in stretch.statements)
+
+    def _applied(self, known: _Known | None, statements: list[tuple[Ddl, Statement]]) -> _Known | None:
+        for ddl, statement in reversed(statements):
+            body = statement.body.rest()
+            if statement.verb == "CREATE" and statement.kind == "TABLE" and known is None:
+                body.accept("(")
+                like = body.accept("LIKE")
+                known = self._earlier(body.name(), ddl.place) if like else _created(statement, "the archived DDL")
+            elif statement.verb == "ALTER" and known:
+                definition = alter_definition(known.definition, statement, str(ddl.place))
+                if definition is None or ddl.query.uses_temporary_table:
+                    raise _Unknown(f"the effect of the ALTER TABLE in {ddl.place.gtid} is unknown")
+                known = _Known(definition, known.source, known.max_hidden + _expressions(statement))
+            elif statement.kind == "INDEX" and known:
+                known = known._replace(max_hidden=known.max_hidden + _expressions(statement))
+        return known
+
+    def _from_later_backup(self, name: Name, place: Place) -> _Known | None:
+        for backup, gtids in reversed(self._backups):
+            if place.gtid in gtids:
+                self._require_unchanged(name, place, gtids, f"backup {backup.name}")
+                if known := self._in_backup(backup, name):
+                    return known
+        return None
+
+    def _from_live_server(self, name: Name, place: Place) -> _Known | None:
+        if self._live is None:
+            return None
+        sql, executed = self._live.create_table(name)
+        if place.gtid not in executed:
+            raise _Unknown("the live server does not have this transaction")
+        self._log.extent = self._live.wait_until_archived(self._log.extent.archive, executed)
+        self._require_unchanged(name, place, executed, "the live server")
+        return _created(parse(sql, name.schema), "the live server")
+
+    def _require_unchanged(self, name: Name, place: Place, until: GtidSet, source: str) -> None:
+        for stretch in self._log.after(place):
+            if stretch.problem:
+                raise _Unknown(stretch.problem)
+            for ddl in stretch.statements:
+                statement = _concerning(ddl, name) if ddl.place.gtid in until else None
+                if statement and statement.verb != "CREATE":
+                    raise _Unknown(f"{ddl.place.gtid} changed the table, so {source} has a newer definition")
+            if stretch.known is not None and stretch.known.contains(until):
+                return
+        raise _Unknown(f"the archive has not caught up with {source}")
+
+    def _in_backup(self, backup: Backup, name: Name) -> _Known | None:
+        if (backup.name, name) not in self._in_backups:
+            keyring = self._keyring() if backup.encryption else None
+            source = S3Source(self._log.extent.archive.bucket, backup_prefix(backup.name), keyring)
+            try:
+                (table,) = read_plan(source, tables=[name]).tables
+            except BadParameters:
+                known = None
+            else:
+                statement = parse(ddl_reader.create_table(table.ddl) or "", name.schema)
+                known = _created(statement, f"backup {backup.name}")
+            self._in_backups[backup.name, name] = known
+        return self._in_backups[backup.name, name]
+
+
+def _concerning(ddl: Ddl, name: Name) -> Statement | None:
+    """Return a statement if it can create, remove, rename or change a table."""
+    query = ddl.query
+    statement = parse(query.readable, query.schema, query.sql_mode)
+    if statement.verb not in ("CREATE", "ALTER", "DROP", "RENAME") or "TEMPORARY" in statement.modifiers:
+        return None
+    if statement.kind == "SCHEMA":
+        empties = statement.verb == "DROP" or (statement.verb == "CREATE" and "IF" not in statement.modifiers)
+        names = [statement.names[0]._replace(table=name.table)] if empties else []
+    elif statement.kind == "INDEX":
+        names = [statement.table] if statement.table and statement.verb == "CREATE" else []
+    else:
+        names = list(filter(None, [*statement.names, statement.new_name])) if statement.kind == "TABLE" else []
+    if name in names:
+        return statement
+    if name.sql.lower() in (other.sql.lower() for other in names):  # This depends on lower_case_table_names.
+        raise _Unknown(f"{ddl.place.gtid} changes a table whose name differs only in case")
+    return None
+
+
+def _name_before(statement: Statement, name: Name) -> Name | None:
+    """Return the name that a table had before a rename, or None if no table has this name afterwards."""
+    names = [*statement.names, *filter(None, [statement.new_name])]
+    for old, new in reversed(list(zip(names[::2], names[1::2], strict=False))):
+        if name == new:
+            name = old
+        elif name == old:
+            return None
+    return name
+
+
+def _created(statement: Statement, source: str) -> _Known:
+    definition = create_definition(statement) if statement.names else None
+    if definition is None:
+        raise _Unknown(f"the CREATE TABLE statement from {source} cannot be parsed")
+    return _Known(definition, source, _expressions(statement))
+
+
+def _expressions(statement: Statement) -> int:
+    """Return an upper bound on the number of key parts that are expressions."""
+    return sum(first.word in ("(", ",") and second.word == "(" for first, second in pairwise(statement.body.tokens))

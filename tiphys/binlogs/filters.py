@@ -1,0 +1,49 @@
+"""Selects changes by the options --table and --kind."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+import click
+
+from steps.dumps.name_pattern import NamePattern, suggestion
+from tiphys.binlogs.summary import Change
+
+ROW_KINDS = ("insert", "update", "delete")
+_KINDS = (*ROW_KINDS, "ddl", "dml", "create", "alter", "drop", "truncate", "rename", "grant", "revoke")
+
+
+def parse_kinds(values: Sequence[str]) -> frozenset[str]:
+    """Return the kinds in the values of --kind, which may be lists, plurals or in uppercase."""
+    kinds: set[str] = set()
+    for word in re.split(r"[\s,|]+", " ".join(values).strip(" ,")) if values else ():
+        if (kind := word.lower().removesuffix("s")) not in _KINDS:
+            raise click.UsageError(
+                f"--kind={word} is not a kind of change. Use {', '.join(_KINDS)}.{suggestion([word], _KINDS)}"
+            )
+        kinds |= set(ROW_KINDS) if kind == "dml" else {kind}
+    return frozenset(kinds)
+
+
+class ChangeFilter:
+    """Contains the changes that match any of the table patterns and any of the kinds. An empty list matches all."""
+
+    def __init__(self, tables: Sequence[str] = (), kinds: frozenset[str] = frozenset()) -> None:
+        self._patterns, self._kinds = [NamePattern(text.lower()) for text in tables], kinds
+        self._known: dict[Change, bool] = {}
+
+    def __contains__(self, change: Change) -> bool:
+        if change not in self._known:
+            self._known[change] = self._has_kind(change.kind) and self.has_table(change)
+        return self._known[change]
+
+    def has_table(self, change: Change) -> bool:
+        kind, name = change
+        if self._patterns and name.schema and not name.table and kind != "drop":
+            # Of the statements on a schema, only DROP changes its tables. The others need a pattern such as shop.*.
+            return any(pattern.has_table(name.schema.lower(), "") for pattern in self._patterns)
+        return not self._patterns or any(map(name.matches, self._patterns))
+
+    def _has_kind(self, kind: str) -> bool:
+        return not self._kinds or kind in self._kinds or ("ddl" in self._kinds and kind not in (*ROW_KINDS, "empty"))

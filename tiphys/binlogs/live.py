@@ -1,0 +1,53 @@
+"""Reads table definitions from the live cluster, at an address that the user provides."""
+
+from __future__ import annotations
+
+import re
+from typing import cast
+
+import click
+
+from steps.binlogs.archive import Archive, Extent
+from steps.binlogs.sql.tokens import Name
+from steps.kube.client import Kube
+from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
+from steps.mysql.gtid import GtidSet
+from steps.polling import poll
+from tiphys.runs.api import Cluster
+from tiphys.runs.errors import NotFound
+
+CATCH_UP_SECONDS = 30
+
+
+class LiveServer:
+    """A server or Router of a cluster, which is accessed with the cluster's root account.
+
+    The address is never guessed. From the user's machine, a Service's IP address can belong to an unrelated host,
+    which would then receive the password.
+    """
+
+    def __init__(self, api: Cluster, cluster: str, address: str) -> None:
+        match = re.fullmatch(r"(?:\[([\da-fA-F:]+)\]|([\w.-]+))(?::(\d{1,5}))?", address)
+        if not match or not 0 < int(match[3] or SERVER_PORT) < 1 << 16:
+            raise click.UsageError(f"--mysql={address} is not an address. Use HOST:PORT, such as 127.0.0.1:3306.")
+        self._api, self._cluster = api, cluster
+        self._host, self._port = match[1] or match[2], int(match[3] or SERVER_PORT)
+
+    def create_table(self, name: Name) -> tuple[str, GtidSet]:
+        """Return a table's CREATE TABLE statement, and the transactions that the server had executed by then."""
+        clusters = {item["metadata"]["name"]: item for item in self._api.list("innodbclusters")}
+        if self._cluster not in clusters:
+            raise NotFound(f"the InnoDBCluster {self._cluster} no longer exists, so its password is unknown")
+        credentials = root_credentials(cast(Kube, self._api), clusters[self._cluster])
+        with session(self._host, self._port, credentials, what="the live server") as connection:
+            query(connection, "SET sql_mode = '', show_gipk_in_create_table_and_information_schema = ON")
+            sql = query(connection, f"SHOW CREATE TABLE {name.sql}")[0][1]
+            return str(sql), GtidSet.parse(str(query(connection, "SELECT @@GLOBAL.gtid_executed")[0][0]))
+
+    @staticmethod
+    def wait_until_archived(archive: Archive, executed: GtidSet) -> Extent:
+        """Return the archive's extent when it contains `executed`, or after a short wait."""
+        for _ in poll(CATCH_UP_SECONDS, interval=1):
+            if archive.extent().last.known.contains(executed):
+                break
+        return archive.extent()

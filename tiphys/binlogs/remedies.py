@@ -1,0 +1,94 @@
+"""Builds the commands that repair the effects of a transaction."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from steps.dumps.server_schema import SYSTEM_SCHEMAS
+from tiphys.binlogs.filters import ROW_KINDS
+from tiphys.binlogs.summary import Summary
+from tiphys.binlogs.text import COLUMNS, wrap
+
+
+class Remedy(NamedTuple):
+    """An instruction, and the words of its command, quoted for a shell. An option and its value are one word."""
+
+    text: str
+    words: list[str]
+
+    def lines(self) -> Iterator[str]:
+        yield from wrap(self.text)
+        line = f"  {self.words[0]}"
+        for word in self.words[1:]:
+            if len(f"{line} {word} \\") > COLUMNS:
+                yield f"{line} \\"
+                line = "   "
+            line += f" {word}"
+        yield line
+
+
+def shell_word(text: str) -> str:
+    """Quote a word for a shell, without printing control characters."""
+    if text.isprintable():
+        return shlex.quote(text)
+    data = text.encode(errors="surrogateescape")
+    return "$'" + "".join(chr(b) if 32 <= b < 127 and b not in b"'\\" else f"\\x{b:02x}" for b in data) + "'"
+
+
+def remedies(
+    summaries: Sequence[Summary],
+    cluster: str,
+    options: Sequence[str],
+    program: str = "tiphys",
+    *,
+    with_fallback: bool = False,
+) -> list[Remedy]:
+    """Return the matching commands. For several transactions, they have placeholders for the values that differ.
+
+    Args:
+        with_fallback: Whether to add the command for the case that undo-transaction refuses a single transaction.
+    """
+    gtid = str(summaries[0].gtid) if len(summaries) == 1 else "GTID"
+    subject = "this transaction" if len(summaries) == 1 else "a transaction"
+
+    def submit(template: str, *parameters: str) -> list[str]:
+        pairs = [f"-p {shell_word(pair)}" for pair in (f"cluster={cluster}", *parameters)]
+        return [f"{program} submit {template}", *options, *pairs, "--wait"]
+
+    found = []
+    if tables := {names for summary in summaries if (names := _tables_to_recover(summary))}:
+        reason = ""
+        if len(summaries) == 1 and summaries[0].incomplete:
+            reason = "The row images are incomplete, so the changes cannot be undone. "
+        names = tables.pop() if len(tables) == 1 else "SCHEMA.TABLE"
+        text = (
+            f"{reason}To recover the tables as they were before {subject} into a side schema, run this command. "
+            "Add -p replace=true to replace the live tables."
+        )
+        found.append(Remedy(text, submit("recover-table", f"tables={names}", f"before-gtid={gtid}")))
+    if any(map(_can_be_undone, summaries)):
+        if with_fallback:
+            names = _tables_to_recover(replace(summaries[0], incomplete=True))
+            text = "If a table has been altered since, or cascades were not logged, recover it:"
+            found.append(Remedy(text, submit("recover-table", f"tables={names}", f"before-gtid={gtid}")))
+        preview, undo = (submit("undo-transaction", f"gtid={gtid}", *more) for more in ((), ("dry-run=false",)))
+        found.append(Remedy(f"To preview undoing all row changes of {subject} on the live cluster:", preview))
+        found.append(Remedy("To undo them:", undo))
+    return found
+
+
+def _can_be_undone(summary: Summary) -> bool:
+    return (
+        not summary.incomplete
+        and all(kind in ROW_KINDS for kind, _ in summary.changes)
+        and any(name.schema not in SYSTEM_SCHEMAS for _, name in summary.changes)
+    )
+
+
+def _tables_to_recover(summary: Summary) -> str:
+    names = [name for _, name in summary.changes] if summary.incomplete else summary.damaged
+    texts = (str(name) if name.table else f"{name}.*" for name in names if name.schema not in SYSTEM_SCHEMAS)
+    return ",".join(dict.fromkeys(texts))

@@ -1,0 +1,129 @@
+"""Reads the rows of transactions for `tiphys binlogs show` and for --key."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from steps.binlogs.events import Event
+from steps.binlogs.row_images import Image, Row, read_rows
+from steps.binlogs.rows import ROW_EVENTS, TABLE_ID, TableMap
+from steps.binlogs.sql.tokens import Name
+from tiphys.binlogs.cells import Bare, Value, decode
+from tiphys.binlogs.ddl_log import Place
+from tiphys.binlogs.filters import ChangeFilter
+from tiphys.binlogs.keys import KeyFilter, UnusableKey
+from tiphys.binlogs.statements import REDACTED, holds_credentials, without_hashes
+from tiphys.binlogs.summary import Change
+from tiphys.binlogs.table_layout import STRINGS, Layout, logged_layout
+
+LayoutFinder = Callable[[Name, Layout, Place], Layout]
+_PASSWORD_COLUMN = re.compile(r"(.*_)?(passw(or)?d|pwd)(_?(hash|digest))?|authentication_string", re.IGNORECASE)
+
+
+@dataclass(frozen=True)
+class ShownRow:
+    """A row change with decoded values by column name. A minimal row image omits columns."""
+
+    change: Change
+    layout: Layout
+    before: dict[str, Value] | None
+    after: dict[str, Value] | None
+    changed: list[str]
+
+
+@dataclass
+class RowSearch:
+    """Selects rows by table, kind and key, and decodes the first `limit` of them.
+
+    Attributes:
+        matched: The number of selected rows.
+        hits: The changes of the current transaction that have a selected row.
+        unchecked: For each table whose rows could not be compared with the keys, the reason.
+    """
+
+    wanted: ChangeFilter
+    keys: Sequence[str] = ()
+    limit: int = 0
+    rows: list[ShownRow] = field(default_factory=list)
+    matched: int = 0
+    hits: set[Change] = field(default_factory=set)
+    unchecked: dict[Name, str] = field(default_factory=dict)
+    _layouts: dict[bytes, tuple[Layout, KeyFilter | None]] = field(default_factory=dict)
+    _current: tuple[LayoutFinder, Place] | None = None
+
+    def begin(self, find: LayoutFinder, place: Place) -> None:
+        """Start a transaction."""
+        self._current, self.hits = (find, place), set()
+
+    def forget_layouts(self) -> None:
+        """Discard the cached layouts, because DDL may have changed a table."""
+        self._layouts.clear()
+
+    def wants(self, change: Change) -> bool:
+        """Return whether `add` needs the row events of a change."""
+        return change in self.wanted and (self.limit > 0 or change not in self.hits)
+
+    def add(self, event: Event, table_map: Event, table: TableMap, checksum_bytes: int, count: int | None) -> None:
+        """Select from the `count` rows of a row event."""
+        change = Change(ROW_EVENTS[event.type], Name(table.schema, table.table))
+        if count is None:
+            self.unchecked[change.name] = "it has a column of an unknown type. Use `tiphys binlogs export`."
+        elif not self.keys and len(self.rows) >= self.limit:
+            self.matched += count
+        else:
+            layout, keys = self._layout(change.name, table_map.data[: len(table_map.data) - checksum_bytes], table)
+            for row in self._selected(read_rows(event, table, checksum_bytes), change.name, keys):
+                self.matched += 1
+                self.hits.add(change)
+                if len(self.rows) < self.limit:
+                    self.rows.append(_shown(change, layout, row))
+
+    def _selected(self, rows: Iterator[Row], name: Name, keys: KeyFilter | None) -> Iterator[Row]:
+        for row in rows if keys or not self.keys else ():
+            try:
+                if keys is None or keys.matches(row):
+                    yield row
+            except UnusableKey as error:
+                self.unchecked[name] = str(error)
+
+    def _layout(self, name: Name, data: bytes, table: TableMap) -> tuple[Layout, KeyFilter | None]:
+        if (content := data[TABLE_ID.stop :]) not in self._layouts:
+            assert self._current
+            find, place = self._current
+            layout, keys = logged_layout(data, table), None
+            if self.limit or not all(re.match(r"@\d+=", key) for key in self.keys):  # Positions need no names.
+                layout = find(name, layout, place)
+            try:
+                keys = KeyFilter(self.keys, layout) if self.keys else None
+            except UnusableKey as error:
+                self.unchecked[name] = str(error)
+            self._layouts[content] = layout, keys
+        return self._layouts[content]
+
+
+def _shown(change: Change, layout: Layout, row: Row) -> ShownRow:
+    fields = layout.fields
+
+    def value(at: int, stored: bytes | None, *, partial: bool) -> Value:
+        # The first two columns of the server's credential tables identify the account.
+        secret = _PASSWORD_COLUMN.fullmatch(fields[at].name) or (holds_credentials(change.name) and at > 1)
+        if stored is not None and secret and (fields[at].code in STRINGS or fields[at].prefix):
+            return Bare(REDACTED)
+        decoded = decode(stored, fields[at], partial=partial)
+        if isinstance(decoded, list):
+            return [edit._replace(value=edit.value and without_hashes(edit.value)) for edit in decoded]
+        if isinstance(decoded, str) and stored:
+            if decoded.startswith("0x") and REDACTED in without_hashes(stored.decode("latin-1")):
+                return Bare(REDACTED)
+            return type(decoded)(without_hashes(decoded))
+        return decoded
+
+    def values(image: Image | None, diffs: frozenset[int] = frozenset()) -> dict[str, Value] | None:
+        if image is None:
+            return None
+        return {fields[at].name: value(at, image[at], partial=at in diffs) for at in image if at < len(fields)}
+
+    changed = [fields[at].name for at in row.changed if at < len(fields)] if change.kind == "update" else []
+    return ShownRow(change, layout, values(row.before), values(row.after, row.diffs), changed)

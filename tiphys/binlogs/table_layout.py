@@ -1,0 +1,174 @@
+"""Describes the columns of a table map event, from its optional metadata and from the table's definition.
+
+For the format, see `Table_map_event` in `libs/mysql/binlog/event/rows_event.h` of the MySQL source. The server always
+logs signedness and collations. It logs names, ENUM and SET values and the key only with binlog_row_metadata=FULL.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from steps.binlogs.events import packed_integer
+from steps.binlogs.rows import TABLE_ID, TableMap
+from steps.binlogs.sql.columns import Column
+from steps.binlogs.sql.definition import Definition
+from tiphys.binlogs.charsets import BINARY, decode_text
+
+INTEGERS = frozenset({1, 2, 3, 8, 9})
+FLOAT, DOUBLE, DATE, YEAR, VARCHAR, BIT, TIMESTAMP, DATETIME, TIME = 4, 5, 10, 13, 15, 16, 17, 18, 19
+VECTOR, DECIMAL, ENUM, SET, BLOB, CHAR, GEOMETRY = 242, 246, 247, 248, 252, 254, 255
+NUMBERS = INTEGERS | {FLOAT, DOUBLE, YEAR, DECIMAL}
+STRINGS = frozenset({VARCHAR, BLOB, CHAR})
+_SIGNEDNESS, _CHARSETS, _NAMES, _SET_VALUES, _ENUM_VALUES, _KEY, _PREFIX_KEY, _LABEL_CHARSETS = 1, 2, 4, 5, 6, 8, 9, 10
+_HIDDEN = "!hidden!"
+"""The start of the name of a column that the server adds for a functional index."""
+
+
+@dataclass(frozen=True)
+class Field:
+    """A column of a row image.
+
+    Attributes:
+        name: The column's name, or its position such as @1 if the name is unknown.
+        code: The type code, with the real codes for ENUM and SET.
+        prefix: Number of bytes before the value that hold its length.
+        labels: The values of an ENUM or SET, or empty if they are unknown.
+    """
+
+    name: str
+    code: int
+    metadata: bytes = b""
+    prefix: int = 0
+    unsigned: bool = False
+    collation: int = BINARY
+    labels: tuple[str, ...] = ()
+
+    @property
+    def max_bytes(self) -> int:
+        """The maximum length of a CHAR, BINARY, VARCHAR or VARBINARY value."""
+        if self.code == VARCHAR:
+            return int.from_bytes(self.metadata, "little")
+        return ((self.metadata[0] & 0x30) ^ 0x30) << 4 | self.metadata[1]
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The columns of a table at the time of one transaction. Hidden columns of functional indexes are omitted.
+
+    Attributes:
+        key: Positions of the columns that identify a row, or empty if there are none or they are unknown.
+        source: Where the names come from, or an empty string if they are unknown.
+        problem: The reason why the names are unknown.
+    """
+
+    fields: tuple[Field, ...]
+    key: tuple[int, ...] = ()
+    source: str = ""
+    problem: str = ""
+
+
+def logged_layout(event_data: bytes, table: TableMap) -> Layout:
+    """Return what a table map event, without its checksum, says about its columns."""
+    at = TABLE_ID.stop + 2
+    for terminator in (1, 1, 0, 0):
+        length, at = packed_integer(event_data, at)
+        at += length + terminator
+    at, extra = at + (len(table.types) + 7) // 8, {}
+    while at < len(event_data):
+        length, start = packed_integer(event_data, at + 1)
+        extra[event_data[at]], at = event_data[start : start + length], start + length
+    codes = table.real_types
+
+    def positions(*wanted: int) -> list[int]:
+        return [position for position, code in enumerate(codes) if code in wanted]
+
+    signs = "".join(f"{byte:08b}" for byte in extra.get(_SIGNEDNESS, b""))
+    unsigned = {position for position, bit in zip(positions(*NUMBERS), signs, strict=False) if bit == "1"}
+    collations = _collations(extra, _CHARSETS, positions(*STRINGS, VECTOR))
+    collations |= _collations(extra, _LABEL_CHARSETS, positions(ENUM, SET))
+    labels = {}
+    for code, kind in ((ENUM, _ENUM_VALUES), (SET, _SET_VALUES)):
+        for position, values in zip(positions(code), _string_lists(extra.get(kind, b"")), strict=False):
+            texts = [decode_text(value, collations.get(position, BINARY)) for value in values]
+            labels[position] = () if None in texts else tuple(map(str, texts))
+    names = [name.decode(errors="replace") for name in _strings(extra.get(_NAMES, b""), 0, len(codes))[0]]
+    fields = tuple(
+        Field(
+            names[position] if position < len(names) else f"@{position + 1}",
+            code,
+            table.metadata[position],
+            width.prefix,
+            position in unsigned,
+            collations.get(position, BINARY),
+            labels.get(position, ()),
+        )
+        for position, (code, width) in enumerate(zip(codes, table.columns or (), strict=False))
+    )
+    while fields and fields[-1].name.startswith(_HIDDEN):
+        fields = fields[:-1]
+    key = [*_integers(extra.get(_KEY, b"")), *list(_integers(extra.get(_PREFIX_KEY, b"")))[::2]]
+    return Layout(fields, tuple(key), "the binary log" if names else "")
+
+
+def named_layout(logged: Layout, definition: Definition, source: str, max_hidden: int = 0) -> Layout | None:
+    """Add the names, ENUM and SET values and key of a definition. Return None if it does not match the table map.
+
+    Args:
+        max_hidden: The number of hidden columns that functional indexes may have added at the end.
+    """
+    columns = definition.columns
+    if not 0 <= len(logged.fields) - len(columns) <= max_hidden or not all(map(_fits, logged.fields, columns)):
+        return None
+    fields = [
+        replace(field, name=column.written_name, labels=column.labels)
+        for field, column in zip(logged.fields, columns, strict=False)
+    ]
+    ids = [column.id for column in columns]
+    return Layout(tuple(fields), tuple(map(ids.index, definition.key)), source)
+
+
+def _fits(field: Field, column: Column) -> bool:
+    if field.code != column.code:
+        return False
+    if field.code in INTEGERS:
+        return field.unsigned == ("UNSIGNED" in column.details)
+    size = int(column.details[0]) if column.details and column.details[0].isdecimal() else None
+    if size is None or column.generated:
+        return True
+    if field.code in (CHAR, VARCHAR):
+        return field.max_bytes in (size, 2 * size, 3 * size, 4 * size)
+    return field.code not in (DECIMAL, TIME, DATETIME, TIMESTAMP) or field.metadata[0] == size
+
+
+def _collations(extra: dict[int, bytes], kind: int, positions: Sequence[int]) -> dict[int, int]:
+    """Read collations, which are logged either as a default with exceptions (`kind`) or for each column."""
+    if kind not in extra:
+        return dict(zip(positions, _integers(extra.get(kind + 1, b"")), strict=False))
+    default, *pairs = _integers(extra[kind])
+    exceptions = dict(zip(pairs[::2], pairs[1::2], strict=False))
+    return {position: exceptions.get(index, default) for index, position in enumerate(positions)}
+
+
+def _integers(data: bytes) -> Iterator[int]:
+    at = 0
+    while at < len(data):
+        number, at = packed_integer(data, at)
+        yield number
+
+
+def _strings(data: bytes, at: int, count: int) -> tuple[list[bytes], int]:
+    strings: list[bytes] = []
+    while len(strings) < count and at < len(data):
+        length, at = packed_integer(data, at)
+        strings.append(data[at : at + length])
+        at += length
+    return strings, at
+
+
+def _string_lists(data: bytes) -> Iterator[list[bytes]]:
+    at = 0
+    while at < len(data):
+        count, at = packed_integer(data, at)
+        strings, at = _strings(data, at, count)
+        yield strings
