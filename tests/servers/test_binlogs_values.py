@@ -61,6 +61,11 @@ def comparison(column):
     return name, lambda ours, text, stored: ours == text or ours.endswith(f" 0x{stored}")
 
 
+def as_text(expression):
+    """Convert a value to text, except for a DOUBLE, which CONVERT would truncate to 22 characters."""
+    return expression if expression.endswith("AS DOUBLE)") else f"CONVERT({expression} USING utf8mb4)"
+
+
 def assert_same_row(connection, each, ours, theirs):
     assert list(ours) == [column.name for column in each.columns]
     for column, text, stored in zip(each.columns, theirs[::2], theirs[1::2], strict=True):
@@ -92,7 +97,7 @@ def test_random_rows_are_decoded_as_the_server_returns_them(shop, examples):
         for number, each in enumerate(filter(lambda each: each.rows, tables)):
             query(connection, f"SET GLOBAL binlog_row_metadata = {'FULL' if number % 2 else 'MINIMAL'}")
             query(connection, f"SET binlog_transaction_compression = {number % 3 == 0}")
-            parts = (f"CONVERT({comparison(c)[0]} USING utf8mb4), HEX({quoted(c.name)})" for c in each.columns)
+            parts = (f"{as_text(comparison(c)[0])}, HEX({quoted(c.name)})" for c in each.columns)
             select = f"SELECT {', '.join(parts)} FROM {quoted(each.name)}"
             try:
                 query(connection, each.create)

@@ -58,7 +58,7 @@ class Layout:
 
     Attributes:
         key: Positions of the columns that identify a row, or empty if there are none or they are unknown.
-        source: Where the names come from, or an empty string if they are unknown.
+        source: The origin of the names, or an empty string if they are unknown.
         problem: The reason why the names are unknown.
     """
 
