@@ -7,6 +7,7 @@ import click
 import pytest
 
 from steps.mysql.gtid import Gtid
+from tiphys.binlogs.charsets import decode_text
 from tiphys.binlogs.remedies import remedies
 from tiphys.binlogs.shortlist import Shortlist
 from tiphys.binlogs.statements import Name, damaged_tables
@@ -46,6 +47,11 @@ def in_seoul():
 )
 def test_durations_and_times_of_day_refer_to_the_past(in_seoul, text, expected):
     assert window(around=text).focus.isoformat() == window(since=text).begin.isoformat() == expected
+
+
+def test_surrogate_pair_is_text_in_utf16_but_not_in_ucs2():
+    pair, utf16, ucs2 = bytes.fromhex("D94ADCDB"), 54, 35
+    assert (decode_text(pair, utf16), decode_text(pair, ucs2), decode_text(b"\0a", ucs2)) == ("\U000628db", None, "a")
 
 
 def test_period_that_has_not_ended_yet_ends_today():

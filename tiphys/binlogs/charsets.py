@@ -61,6 +61,8 @@ def decode_text(data: bytes, collation: int) -> str | None:
         return None
     if not charset or any(char in text for char in _DISPUTED.get(charset, "")):
         return None
+    if charset == "ucs2" and 2 * len(text) != len(data):  # Unlike UTF-16, ucs2 has no surrogate pairs.
+        return None
     if charset == "big5" and text.encode("big5") != data:  # The codec accepts duplicate codes that the server lacks.
         return None
     return text.translate(_LATIN1) if charset == "latin1" else text
