@@ -61,8 +61,8 @@ class _DecryptingSource:
 
     place: str
 
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
+    def __init__(self, keyring: Keyring | None = None) -> None:
+        self._lock, self._keyring = threading.Lock(), keyring
         self._manifest: bytes | None = None
         self._cipher: Cipher | None = None
 
@@ -89,7 +89,7 @@ class _DecryptingSource:
             content = _read_and_close(self._open(MANIFEST))
         except ObjectNotFound:
             return b"", None
-        keyring, document = Keyring.read(os.environ), loads(MANIFEST, content)
+        keyring, document = self._keyring or Keyring.read(os.environ), loads(MANIFEST, content)
         if not document.get("encryption"):
             if keyring:
                 log(
@@ -122,10 +122,10 @@ class FolderSource(_DecryptingSource):
 
 
 class S3Source(_DecryptingSource):
-    """A dump under a bucket prefix, which must end with a slash."""
+    """A dump under a bucket prefix, which must end with a slash. `keyring` replaces the keys in the environment."""
 
-    def __init__(self, bucket: Bucket, prefix: str) -> None:
-        super().__init__()
+    def __init__(self, bucket: Bucket, prefix: str, keyring: Keyring | None = None) -> None:
+        super().__init__(keyring)
         self.bucket, self.prefix = bucket.holder(prefix), prefix
         self.place = self.bucket.url(prefix)
 

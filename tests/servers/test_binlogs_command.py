@@ -176,7 +176,7 @@ def test_table_filter_matches_every_statement_that_changes_the_table(shop):
     timestamp = datetime.fromisoformat(found[hits[1]]["time"]).astimezone(timezone(timedelta(hours=9))).isoformat()
     text = run(shop, "binlogs list", "--around", timestamp, "--window", "0s")
     assert f"{timestamp} {hits[1]}\n    truncate shop.orders\n" in text
-    assert text.endswith(f"-p before-gtid={hits[1]}\n")
+    assert f"-p before-gtid={hits[1]}\n" in text and text.endswith(f"-p before-gtid={hits[1]} --wait\n")
     text = run(shop, "binlogs list", "--limit", 4)
     assert "Not shown: 6 transactions" in text and max(map(len, text.splitlines())) <= 80
     assert "Did you mean shop.orders?" in run(shop, "binlogs list", "--table", "shp.orders")
