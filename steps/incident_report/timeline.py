@@ -31,6 +31,7 @@ _MESSAGES = [
         (r"Failed to establish MySQL client connection in Group|\[GCS\] (Error on open|Error connect)", ROUTINE),
         (r"Insecure configuration|CA certificate|Failed to (initialize TLS|set up SSL)|Neither --relay-log", ROUTINE),
         (r"\[GCS\] (Automatically adding|Shutting down an outgoing)|Storing MySQL user name|.*deprecated", ROUTINE),
+        (r"Failed to set NUMA memory policy", ROUTINE),  # Containers are usually not allowed to call mbind.
     )
 ]
 _TRIMMED = re.compile(
