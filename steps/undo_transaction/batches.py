@@ -1,0 +1,243 @@
+"""Applies the inverse changes in short transactions that give way to clients."""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from itertools import groupby
+from typing import Any
+
+import mysql.connector
+
+from steps import polling
+from steps.errors import StepError, Temporary
+from steps.mysql.connection import query
+from steps.mysql.gtid import GtidSet
+from steps.undo_transaction.checks import Checks, Related
+from steps.undo_transaction.definitions import read_fingerprint
+from steps.undo_transaction.images import DELETE, INSERT, UPDATE, EventWriter, bitmap
+from steps.undo_transaction.server import IDLE_SECONDS, Server
+from steps.undo_transaction.staging import Staging
+from steps.undo_transaction.store import CHUNK_BYTES, COLUMNS, Change, Store, open_database
+
+BATCH_SECONDS = 0.2
+"""The duration to which the batch size adapts. A client waits for at most one batch."""
+FIRST_BATCH_ROWS = 100
+BUSY_SECONDS = 120.0
+"""How long the same rows may be locked by clients before the run stops."""
+STALLED_SECONDS = 10
+"""The server ends a session that is silent for this long, so that a lost pod does not keep its row locks."""
+WATCH_SECONDS = 0.02
+
+_BUSY = frozenset({1205, 1213, 1317, 3572})
+"""Lock wait timeout, deadlock, interruption by the watchdog, and NOWAIT."""
+_REJECTED = frozenset({1032, 1062, 1216, 1217, 1451, 1452, 1586, 1761, 1762})
+"""Missing row, duplicate key, and foreign key violations."""
+_NO_SUCH_TABLE = frozenset({1049, 1146})
+_WAITING = "SELECT 1 FROM performance_schema.data_lock_waits WHERE requesting_thread_id = PS_THREAD_ID({}) LIMIT 1"
+
+_Step = tuple[int, int, bool, bytes]
+"""The table number, event type, whether foreign keys are checked, and the images of one row."""
+
+
+class Stopped(StepError):
+    """The run cannot continue. The current batch was rolled back. `conflicts` holds reasons by change ID."""
+
+    def __init__(self, message: str, conflicts: dict[int, str] | None = None) -> None:
+        super().__init__(message)
+        self.conflicts = conflicts or {}
+
+
+class Applier:
+    """Undoes the planned changes.
+
+    Args:
+        watcher: A second connection to the primary, which interrupts a batch that waits for a lock.
+    """
+
+    def __init__(
+        self,
+        server: Server,
+        watcher: Any,
+        writer: EventWriter,
+        store: Store,
+        stagings: Sequence[Staging],
+        related: Related,
+        wanted: GtidSet,
+    ) -> None:
+        self._server, self._watcher, self._writer, self._store = server, watcher, writer, store
+        self._stagings, self._related, self._wanted = stagings, related, wanted
+        self._batches = 0
+
+    def run(self, most_rows: int, rows_per_second: int, committed: Callable[[Sequence[Change]], None]) -> None:
+        """Apply all changes that have no conflict, and call `committed` after each batch.
+
+        Raises:
+            Stopped: A conflict arose, a table was altered, or rows stayed locked.
+        """
+        sql = f"SELECT {COLUMNS} FROM changes INDEXED BY in_order WHERE conflict IS NULL ORDER BY level, cycle, tbl, id"
+        most_rows = min(most_rows, rows_per_second or most_rows)
+        size, returned = min(FIRST_BATCH_ROWS, most_rows), deque[Change]()
+        self._server.run(f"SET SESSION lock_wait_timeout = 1, wait_timeout = {STALLED_SECONDS}")
+        try:
+            with closing(self._store.db.execute(sql)) as cursor:
+                changes = map(Change._make, cursor)
+                while batch := self._take(changes, returned, size):
+                    for _ in polling.poll(BUSY_SECONDS, interval=0.05):
+                        started = polling.now()
+                        if self._try(batch):
+                            break
+                        returned.extendleft(reversed(batch))
+                        batch = self._take(changes, returned, size := max(1, len(batch) // 2))
+                    else:
+                        name = self._store.tables[batch[0].table].name
+                        raise Stopped(f"other sessions kept rows of {name} locked for {BUSY_SECONDS:.0f} s")
+                    seconds = max(polling.now() - started, 0.001)
+                    size = max(1, min(most_rows, 2 * size, int(len(batch) * BATCH_SECONDS / seconds) + 10))
+                    committed(batch)
+                    self._pause(started + (len(batch) / rows_per_second if rows_per_second else 0))
+        finally:
+            with suppress(mysql.connector.Error):
+                self._server.run("ROLLBACK")
+                self._server.run(f"SET SESSION lock_wait_timeout = 5, wait_timeout = {IDLE_SECONDS}")
+
+    def _pause(self, until: float) -> None:
+        for _ in polling.poll_until(until, interval=0.02):
+            if until - polling.now() > 1:
+                self._server.run("DO 0")
+
+    def _take(self, changes: Iterator[Change], returned: deque[Change], size: int) -> list[Change]:
+        """Return the next batch. A cycle is never split, and starts a new batch unless it is small."""
+        limit = min(CHUNK_BYTES, self._server.transaction_limit // 4 or CHUNK_BYTES)
+        batch: list[Change] = []
+        used = start = 0
+        while change := (returned.popleft() if returned else next(changes, None)):
+            if not (change.cycle and batch and change.cycle == batch[-1].cycle):
+                start = len(batch)
+            batch.append(change)
+            used += logged_bytes(change.size, 1, bool(change.cycle))
+            if start and (len(batch) > size or used > limit):
+                returned.extendleft(reversed(batch[start:]))
+                return batch[:start]
+        return batch
+
+    def _try(self, batch: list[Change]) -> bool:
+        """Run one batch as a transaction. Return False if it was rolled back because a client holds a lock."""
+        server = self._server
+        try:
+            server.run("BEGIN")
+            # This row must come first, because it tells a later scan that the transaction belongs to an undo.
+            values = [self._batches + 1, len(batch), str(self._wanted)]
+            server.run(f"INSERT INTO {server.progress.sql} VALUES (%s, %s, %s)", values)
+            for number in {change.table for change in batch}:
+                self._lock_definition(number)
+            if conflicts := self._conflicts(batch, locking=True):
+                raise Stopped("a row changed during the run", conflicts)
+            with self._yielding() as interrupted:
+                server.send(self._statements(batch))
+            if interrupted:
+                server.run("ROLLBACK")
+                return False
+        except mysql.connector.Error as error:
+            if error.errno not in _BUSY | _REJECTED:
+                raise
+            server.run("ROLLBACK")
+            if error.errno in _BUSY:
+                return False
+            server.run("BEGIN")
+            message = f"a row changed during the run, so that the server rejected a batch with error {error.errno}"
+            raise Stopped(message, self._conflicts(batch, locking=False)) from None
+        try:
+            server.run("COMMIT")
+        except mysql.connector.Error as error:  # The next attempt reads from the binary log whether it succeeded.
+            raise Temporary(f"The commit of a batch was not confirmed (error {error.errno}).") from None
+        self._batches += 1
+        return True
+
+    def _lock_definition(self, number: int) -> None:
+        """Take the table's metadata lock until the end of the batch, and check that the table is as planned."""
+        definition = self._store.tables[number].definition
+        try:
+            self._server.run(f"SELECT 1 FROM {definition.name.sql} LIMIT 0 FOR UPDATE")
+            if read_fingerprint(self._server, definition.name) == definition.fingerprint:
+                return
+        except mysql.connector.Error as error:
+            if error.errno not in _NO_SUCH_TABLE:
+                raise
+        raise Stopped(f"{definition.name} was altered during the run")
+
+    def _conflicts(self, batch: list[Change], *, locking: bool) -> dict[int, str]:
+        tables = self._store.tables
+        # The server itself rejects an insert that collides with a live row.
+        if locking and not any(change.new or tables[change.table].definition.parents for change in batch):
+            return {}
+        with closing(open_database(":memory:")) as db:
+            checks = Checks(self._server, db, self._related, locking=locking)
+            self._server.run("SAVEPOINT staging")
+            for number in sorted({change.table for change in batch}):
+                checks.examine(self._stagings[number], [change for change in batch if change.table == number])
+            self._server.run("ROLLBACK TO staging")  # The locks on the live rows remain.
+            checks.resolve()
+            return dict(db.execute("SELECT change, reason FROM conflicts"))
+
+    @contextmanager
+    def _yielding(self) -> Iterator[list[bool]]:
+        """Interrupt the block's statements if they wait for a lock. Row events have no equivalent of NOWAIT."""
+        done, interrupted = threading.Event(), list[bool]()
+
+        def watch() -> None:
+            with suppress(mysql.connector.Error):  # innodb_lock_wait_timeout still applies.
+                while not done.wait(WATCH_SECONDS):
+                    if query(self._watcher, _WAITING.format(self._server.id)):
+                        interrupted.append(True)
+                        query(self._watcher, f"KILL QUERY {self._server.id}")
+                        return
+
+        thread = threading.Thread(target=watch, daemon=True)
+        thread.start()
+        try:
+            yield interrupted
+        finally:
+            done.set()
+            thread.join()
+
+    def _statements(self, batch: list[Change]) -> Iterator[bytes]:
+        for (number, kind, checked), steps in groupby(self._steps(batch), lambda step: step[:3]):
+            table = self._store.tables[number]
+            size = len(table.layout.types)
+            columns = bitmap(range(size), size) * (2 if kind == UPDATE else 1)
+            rows = (step[3] for step in steps)
+            yield from self._writer.statements(table.map_body, kind, size, columns, rows, checked=checked)
+
+    def _steps(self, batch: list[Change]) -> Iterator[_Step]:
+        for cycle, group in groupby(batch, lambda change: change.cycle):
+            if not cycle:
+                for _, table, old, new, _, _ in group:
+                    kind = UPDATE if old and new else INSERT if old else DELETE
+                    yield table, kind, True, (new or b"") + (old or b"")
+                continue
+            # No order satisfies the constraints within a cycle, so its rows are replaced without foreign key checks.
+            members = list(group)
+            new_rows = [(change.table, change.new) for change in members if change.new]
+            old_rows = [(change.table, change.old) for change in members if change.old]
+            yield from self._rewrite_checked(new_rows)
+            yield from ((table, DELETE, False, image) for table, image in new_rows)
+            yield from ((table, INSERT, False, image) for table, image in old_rows)
+            yield from self._rewrite_checked(old_rows)
+
+    def _rewrite_checked(self, rows: list[tuple[int, bytes]]) -> Iterator[_Step]:
+        """Write child rows again with foreign key checks, which adds their parents to the transaction's write set.
+
+        Otherwise a secondary could apply the batch in parallel with a client's later change to one of those parents.
+        """
+        for table, image in rows:
+            if self._store.tables[table].definition.parents:
+                yield table, DELETE, False, image
+                yield table, INSERT, True, image
+
+
+def logged_bytes(image_bytes: int, rows: int, in_cycle: bool) -> int:
+    """Return an upper estimate of what rows add to a transaction, including event headers and the write set."""
+    return 3 * (image_bytes + 500 * rows) if in_cycle else image_bytes + 200 * rows

@@ -1,0 +1,44 @@
+"""The inputs of an undo."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from steps.mysql.connection import Credentials
+from steps.mysql.gtid import GtidSet
+
+if TYPE_CHECKING:
+    from steps.binlogs.archive import Archive
+    from steps.dumps.encryption import Keyring
+
+CONFLICTS_FILE = "report-conflicts.csv"
+BATCH_ROWS, ROWS_PER_SECOND = 5000, 50_000
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """The live cluster. `primary` returns the current primary's address, and `archives` its binlog histories."""
+
+    name: str
+    created: datetime | None
+    primary: Callable[[], str]
+    credentials: Credentials
+    archives: Callable[[], Sequence[Archive]]
+    keyring: Keyring | None = None
+
+
+@dataclass(frozen=True)
+class Request:
+    """The parameters of an undo. `should_stop` is called after each batch, and returns a reason to stop or ""."""
+
+    gtids: GtidSet
+    workflow: str
+    apply: bool = False
+    skip_conflicts: bool = False
+    batch_rows: int = BATCH_ROWS
+    rows_per_second: int = ROWS_PER_SECOND
+    history: str = ""
+    should_stop: Callable[[], str] = str

@@ -1,0 +1,161 @@
+"""The undo's session on the primary, and the work tables that it creates in the schema `tiphys`."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import time
+from base64 import b64encode
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from steps.binlogs.sql.tokens import Name
+from steps.errors import Temporary
+from steps.log import log
+from steps.mysql.connection import NO_CLIENT_LIMITS, query
+from steps.mysql.gtid import GtidSet
+
+SCHEMA = "tiphys"
+WORK_TABLE = re.compile(r"(undo_[0-9a-f]{12})(_\d+)?")
+"""Matches a run's progress table, or with the suffix one of its staging tables."""
+WRITER_LOCK = "tiphys.undo"
+STATEMENT_BYTES = 1 << 20
+IDLE_SECONDS = 3600
+
+_SESSION = (
+    "sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', innodb_strict_mode = OFF,"
+    " transaction_isolation = 'READ-COMMITTED', binlog_row_image = FULL, binlog_row_value_options = '',"
+    " rbr_exec_mode = STRICT, foreign_key_checks = ON, unique_checks = ON, group_concat_max_len = 1073741824,"
+    " explicit_defaults_for_timestamp = ON, sql_quote_show_create = ON, innodb_lock_wait_timeout = 1,"
+    f" completion_type = NO_CHAIN, lock_wait_timeout = 5, wait_timeout = {IDLE_SECONDS}"
+    " /*!80030 , show_gipk_in_create_table_and_information_schema = ON */"
+)
+
+
+def progress_table(workflow: str) -> Name:
+    return Name(SCHEMA, f"undo_{hashlib.sha256(workflow.encode()).hexdigest()[:12]}")
+
+
+class Server:
+    """A session on the primary. It holds a user-level lock that protects its work tables from `remove_leftovers`.
+
+    Attributes:
+        progress: The table in which each batch records itself. Its rows identify the undo in the binary log.
+        transaction_limit: The value of group_replication_transaction_size_limit, or 0 if there is no limit.
+    """
+
+    def __init__(self, connection: Any, workflow: str) -> None:
+        self.connection, self.progress = connection, progress_table(workflow)
+        self._used = time.monotonic()
+        self.run(f"SET SESSION {NO_CLIENT_LIMITS}")
+        self.run(f"SET SESSION {_SESSION}")
+        self.id, self.server_id, self.packet_limit, self.transaction_limit, self.folds_case = map(
+            int,
+            self.run(
+                "SELECT CONNECTION_ID(), @@server_id, @@max_allowed_packet,"
+                " @@group_replication_transaction_size_limit, @@lower_case_table_names"
+            )[0],
+        )
+        self.take_over(str(self.progress))
+
+    def run(self, sql: str, parameters: Sequence[Any] = ()) -> list[tuple[Any, ...]]:
+        self._used = time.monotonic()
+        return query(self.connection, sql, parameters)
+
+    def run_private(self, sql: str | bytes) -> list[tuple[Any, ...]]:
+        """Run a statement that handles row values. MySQL's error message is dropped, because it can quote them."""
+        import mysql.connector
+
+        try:
+            if isinstance(sql, str):
+                return self.run(sql)
+            self.connection.cmd_query(sql)
+        except mysql.connector.Error as error:
+            message = "the message is withheld because it can contain row values"
+            raise mysql.connector.DatabaseError(message, errno=error.errno) from None
+        return []
+
+    def fields(self, expressions: Sequence[str], source: str) -> list[list[str]]:
+        """Select values that contain no comma or semicolon as one string, which the driver reads much faster."""
+        joined = ", ',', ".join(f"IFNULL({expression}, '')" for expression in expressions)
+        text = self.run_private(f"SELECT CAST(GROUP_CONCAT({joined} SEPARATOR ';') AS CHAR) FROM {source}")[0][0]
+        return [row.split(",") for row in text.split(";")] if text else []
+
+    def keep_alive(self) -> None:
+        if time.monotonic() - self._used > 60:
+            self.run("DO 0")
+
+    def executed(self) -> GtidSet:
+        return GtidSet.parse(self.run("SELECT @@global.gtid_executed")[0][0])
+
+    def take_over(self, lock: str) -> None:
+        """Acquire a user-level lock. The session of a killed attempt is ended first, so that it cannot commit later."""
+        import mysql.connector
+
+        if (holder := self.run("SELECT IS_USED_LOCK(%s)", [lock])[0][0]) not in (None, self.id):
+            try:
+                self.run(f"KILL {int(holder)}")
+            except mysql.connector.Error as error:
+                if error.errno != 1094:  # The session has ended in the meantime.
+                    raise
+        if not self.run("SELECT GET_LOCK(%s, 20)", [lock])[0][0]:
+            raise Temporary("The session of an earlier undo has not ended yet.")
+
+    def create_progress_table(self) -> None:
+        """Replace the work tables of an earlier attempt. A new primary accepts this only after it has caught up."""
+        self.drop_work_tables()
+        self.run(f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
+        self.run(
+            f"CREATE TABLE {self.progress.sql} (batch BIGINT NOT NULL PRIMARY KEY, row_count BIGINT NOT NULL,"
+            " gtids LONGBLOB NOT NULL) ENGINE=InnoDB"
+        )
+
+    def drop_work_tables(self) -> None:
+        _drop(self.connection, _work_tables(self.connection).get(self.progress.table, []))
+
+    def describe_format(self, format_description: bytes) -> None:
+        """Send the format description event that must precede row events."""
+        self.run_private(b"BINLOG '" + b64encode(format_description) + b"'")
+        self.run("SET gtid_next = AUTOMATIC")
+
+    def send(self, statements: Iterable[bytes]) -> None:
+        """Apply row events in the open transaction. Each item consists of a table map and one row event."""
+        pending = bytearray()
+        for events in statements:
+            if pending and len(pending) + len(events) > min(STATEMENT_BYTES, self.packet_limit // 2):
+                self.run_private(b"BINLOG '" + b64encode(pending) + b"'")
+                pending.clear()
+            pending += events
+        if pending:
+            self.run_private(b"BINLOG '" + b64encode(pending) + b"'")
+
+
+def remove_leftovers(connection: Any) -> int:
+    """Drop the work tables of undo runs whose session has ended, and return the number of those runs.
+
+    A later attempt does not need the tables, because it reads the progress from the binary log.
+    """
+    removed = 0
+    for run, tables in _work_tables(connection).items():
+        lock = str(Name(SCHEMA, run))
+        if query(connection, "SELECT GET_LOCK(%s, 0)", [lock])[0][0]:
+            _drop(connection, tables)
+            query(connection, "DO RELEASE_LOCK(%s)", [lock])
+            log("leftover-removed", what=f"{len(tables)} work tables of undo-transaction")
+            removed += 1
+    return removed
+
+
+def _work_tables(connection: Any) -> dict[str, list[Name]]:
+    found: dict[str, list[Name]] = {}
+    for (name,) in query(connection, f"SELECT table_name FROM information_schema.tables WHERE table_schema='{SCHEMA}'"):
+        if match := WORK_TABLE.fullmatch(name):
+            found.setdefault(match[1], []).append(Name(SCHEMA, name))
+    return found
+
+
+def _drop(connection: Any, tables: Sequence[Name]) -> None:
+    if tables:
+        query(connection, f"DROP TABLE IF EXISTS {', '.join(table.sql for table in tables)}")
+        if not query(connection, f"SHOW TABLES FROM {SCHEMA}"):
+            query(connection, f"DROP SCHEMA IF EXISTS {SCHEMA}")

@@ -1,0 +1,112 @@
+"""Reads the cluster's transactions from a given one to the present: first from the archive, then from the primary."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Sequence
+from contextlib import closing
+from datetime import datetime
+
+from steps.archive_binlogs.lineage import why_not_following
+from steps.archive_binlogs.members import read_logs
+from steps.binlogs.archive import Archive, Extent
+from steps.binlogs.events import BinlogReader, Transaction
+from steps.binlogs.prefetch import open_pieces
+from steps.binlogs.stream import follow
+from steps.dumps.encryption import Keyring
+from steps.errors import Refused, Temporary
+from steps.mysql.connection import Credentials
+from steps.mysql.gtid import GtidSet
+
+Transactions = Generator[tuple[Transaction, BinlogReader], None, None]
+
+
+def find_extent(
+    archives: Sequence[Archive],
+    created: datetime | None,
+    address: str,
+    credentials: Credentials,
+    wanted: GtidSet,
+    confirmed: str,
+) -> Extent:
+    """Return the binlog history that the live cluster is writing.
+
+    Args:
+        archives: The histories under the cluster's name, newest first.
+        created: Creation time of the cluster.
+        confirmed: The parameter `history`.
+
+    Raises:
+        Refused: There is no such history, or `wanted` does not clearly identify transactions in it.
+    """
+    logs = read_logs({"the primary": address}, credentials)
+    if not logs or not logs[0].primary:
+        raise Temporary("The primary has changed or does not respond.")
+    if unknown := wanted - logs[0].executed:
+        problem = f"the cluster has not executed {unknown}. Copy the GTID from `tiphys binlogs list`"
+        raise Refused.because([f"{problem}. For a transaction of another cluster or history, use recover-table"])
+    own = [each for each in archives if each.history.group == logs[0].group and each.history.is_of_cluster(created)]
+    if not own or own[0].history.ended_by:
+        problem = "the cluster has no current binlog archive. Run `tiphys binlogs status`"
+        raise Refused.because([f'{problem}. Archiving requires the label tiphys.dev/binlogs: "on"'])
+    extent, current = own[0].extent(), own[0].history.id
+    if reason := why_not_following(extent, logs, credentials):
+        raise Refused.because([f"the binlog archive no longer follows the cluster: {reason}. Use recover-table"])
+    if confirmed and confirmed.rpartition("/")[2] != current:
+        raise Refused.because([f"the cluster's history is {current}, not {confirmed}. Use recover-table"])
+    for archive in [] if confirmed else own[1:]:
+        if shared := wanted & ((older := archive.extent()).last.known - older.first.before):
+            problem = f"the cluster's history forked, and {shared} is also in the older history {archive.history.id}"
+            advice = f"If `tiphys binlogs list --json` shows your transaction in {current}, set history={current}"
+            raise Refused.because([f"{problem}. {advice}. Otherwise use recover-table"])
+    if early := wanted & extent.first.before:
+        raise Refused.because([f"{early} is older than the binlog archive. Use recover-table with a backup"])
+    return extent
+
+
+class Log:
+    """A position in the cluster's history. It starts at the binlog piece with the first wanted transaction.
+
+    Attributes:
+        known: The transactions before the position.
+        format_description: The format description event that was read last.
+    """
+
+    def __init__(
+        self, extent: Extent, wanted: GtidSet, address: str, credentials: Credentials, keyring: Keyring | None
+    ) -> None:
+        self._extent, self._address, self._credentials, self._keyring = extent, address, credentials, keyring
+        first = extent.find(lambda piece: bool(piece.known & wanted))
+        self._pieces = range(first, extent.last.number + 1)
+        self.known = extent.archive.piece(first).before if self._pieces else extent.last.known
+        self.format_description, self.checksum_bytes = b"", 0
+        for gap in extent.last.gaps:
+            if gap.gtids & wanted or gap.gtids - self.known:
+                problem = f"the binlog archive lacks {gap}, so the changes since the transactions are unknown"
+                raise Refused.because([f"{problem}. Use recover-table"])
+
+    def read_until(self, executed: GtidSet) -> Transactions:
+        """Yield the transactions after the position, up to at least `executed`."""
+        if self._pieces:
+            archived = self._extent.last.known - self.known
+            with closing(open_pieces(self._extent.archive, self._pieces, archived, self._keyring)) as pieces:
+                for _, reader in pieces:
+                    yield from ((transaction, reader) for transaction in reader.transactions())
+                    self._remember(reader)
+            self._pieces, self.known = range(0), self._extent.last.known
+        missing = executed - self.known
+        if not (remaining := len(missing)):
+            return
+        # Skipping the transactions after `executed` would need their GTIDs, so `known` records those that arrive.
+        extra = []
+        with follow(self._address, self._credentials, self.known) as stream, stream.long_timeout():
+            for transaction in stream.reader.transactions():
+                yield transaction, stream.reader
+                if transaction.gtid not in missing:
+                    extra.append(transaction.gtid)
+                elif not (remaining := remaining - 1):
+                    break
+            self._remember(stream.reader)
+        self.known |= missing | GtidSet.of(extra)
+
+    def _remember(self, reader: BinlogReader) -> None:
+        self.format_description, self.checksum_bytes = reader.format_description, reader.checksum_bytes

@@ -1,0 +1,77 @@
+"""Staging tables, through which the server compares row images with live rows.
+
+Rows are staged inside a transaction that is then rolled back. They are never committed, logged or replicated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from steps.binlogs.rows import PARTIAL_UPDATE
+from steps.binlogs.sql.tokens import Name
+from steps.mysql.connection import quoted
+from steps.undo_transaction.definitions import Column
+from steps.undo_transaction.images import INSERT, EventWriter, Projection, bitmap, packed
+from steps.undo_transaction.server import SCHEMA, Server
+from steps.undo_transaction.store import Change, Table
+
+ID = "`tiphys change`"
+"""The key of a staging table: a change's ID for its old image, and the negative ID for its new image."""
+_BIGINT, _EXACT_BIT_LENGTHS = b"\x08", b"\1\0"
+
+
+class Staging:
+    """The staging table of one table. It has the same column types, but no constraints or generated columns."""
+
+    def __init__(self, server: Server, writer: EventWriter, table: Table) -> None:
+        self._server, self._writer, self.table = server, writer, table
+        definition = table.definition
+        name = Name(SCHEMA, f"{server.progress.table}_{table.number}")
+        self.sql, self._count = name.sql, len(definition.columns)
+        columns = ", ".join(
+            f"{quoted(column.name)} {column.type}{f' COLLATE {column.collation}' if column.collation else ''} NULL"
+            for column in definition.columns
+        )
+        server.run(f"CREATE TABLE {self.sql} ({columns}, {ID} BIGINT NOT NULL PRIMARY KEY) ENGINE=InnoDB")
+        metadata = b"".join(table.layout.metadata[: self._count])
+        names = b"".join(packed(len(part)) + part.encode() + b"\0" for part in name)
+        types = packed(self._count + 1) + table.layout.types[: self._count] + _BIGINT
+        nullable = bitmap(range(self._count), self._count + 1)
+        self._map = _EXACT_BIT_LENGTHS + names + types + packed(len(metadata)) + metadata + nullable
+        self._all = table.projection(range(self._count))
+        self._keys = self._all
+        unique = [part for index in definition.indexes if index.unique for part in index.parts]
+        if all(part.column for part in unique):
+            keys: list[Column] = [part.column for part in unique if part.column]
+            keys += [column for key in definition.parents for column in definition.named(key.child_columns)]
+            keys += [column for key in definition.children for column in definition.named(key.parent_columns)]
+            self._keys = table.projection(definition.positions(keys))
+
+    def load(self, changes: Sequence[Change], *, whole: bool = False) -> None:
+        """Stage the new images, and the key columns of the old images. With `whole`, stage all their columns."""
+        self._server.send(self._statements(changes, self._all if whole else self._keys))
+
+    def _statements(self, changes: Sequence[Change], old: Projection) -> Iterator[bytes]:
+        size, statements = self._count + 1, self._writer.statements
+        images = (
+            (self._all, [(-change.id, change.new) for change in changes if change.new]),
+            (old, [(change.id, change.old) for change in changes if change.old]),
+        )
+        for projection, rows in images:
+            columns, read = bitmap([*projection.positions, self._count], size), projection.read
+            keyed = (read(image)[0] + number.to_bytes(8, "little", signed=True) for number, image in rows)
+            yield from statements(self._map, INSERT, size, columns, keyed)
+        key = bitmap([self._count], size)
+        for change in changes:
+            if change.patch:
+                row = b"\0" + (-change.id).to_bytes(8, "little", signed=True) + change.patch[len(key) :]
+                yield from statements(self._map, PARTIAL_UPDATE, size, key + change.patch[: len(key)], [row])
+
+    def live_join(self, staged: str, live: str) -> str:
+        """Return the table reference and the condition that join a staged image with the live row of the same key."""
+        key = self.table.definition.key
+        assert key
+        # The comparison of whole columns lets the server use an index on their prefixes.
+        parts = (part._replace(length=None) for part in key.parts)
+        condition = " AND ".join(part.matches(live, part.of(staged)) for part in parts)
+        return f"{self.table.name.sql} {live} ON {condition}"

@@ -1,0 +1,194 @@
+"""Reduces row events to the first and last image of each row, in an SQLite file so that memory use is bounded."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from steps.binlogs.rows import TableMap
+from steps.binlogs.sql.tokens import Name
+from steps.mysql.gtid import GtidSet
+from steps.undo_transaction.definitions import Definition
+from steps.undo_transaction.images import Projection
+
+KeyedImage = tuple[bytes, bytes]
+"""A row's key and its full image."""
+CHUNK_ROWS, CHUNK_BYTES = 5000, 4 << 20
+COLUMNS = "id, tbl, old, new, patch, cycle"
+SIZE = "(IFNULL(LENGTH(old), 0) + IFNULL(LENGTH(new), 0))"
+
+_SCHEMA = """
+CREATE TABLE changes (
+    id INTEGER PRIMARY KEY, tbl INT, old_key BLOB, key BLOB, old BLOB, new BLOB, patch BLOB,
+    touched TEXT, conflict TEXT, level INT DEFAULT 0, cycle INT DEFAULT 0
+);
+CREATE INDEX by_key ON changes (tbl, key);
+CREATE INDEX moved ON changes (tbl, old_key) WHERE old_key != key;
+"""
+
+
+class Change(NamedTuple):
+    """The net change to one row.
+
+    Attributes:
+        table: The `number` of its table.
+        old: The image to restore, or None if the row was inserted.
+        new: The image that the live row must have, or None if the row was deleted.
+        patch: The after image of a partial JSON update that must be applied to `new`, with its column bitmap.
+        cycle: Identifies changes that depend on each other and must be undone together. 0 for all other changes.
+    """
+
+    id: int
+    table: int
+    old: bytes | None
+    new: bytes | None
+    patch: bytes | None
+    cycle: int
+
+    @property
+    def size(self) -> int:
+        return len(self.old or b"") + len(self.new or b"")
+
+
+@dataclass
+class Table:
+    """A table that the transactions changed.
+
+    Attributes:
+        map_body: The logged table map after its table ID.
+        only_deletes: Whether the transactions have only deleted rows so far, so that no row can be known already.
+        written_by_others: Whether another transaction has changed the table since the first of the transactions.
+        interleaved: Whether that happened between two of the transactions. Their old rows may then collide.
+    """
+
+    number: int
+    definition: Definition
+    layout: TableMap
+    map_body: bytes
+    only_deletes: bool = True
+    written_by_others: bool = False
+    interleaved: bool = False
+    key: Projection = field(init=False)
+    _stored: Projection = field(init=False)
+
+    def __post_init__(self) -> None:
+        definition = self.definition
+        assert definition.key
+        self.key = self.projection(definition.positions(definition.key.columns))
+        self._stored = self.projection(at for at, column in enumerate(definition.columns) if not column.virtual)
+
+    @property
+    def name(self) -> Name:
+        return self.definition.name
+
+    def projection(self, positions: Iterable[int]) -> Projection:
+        return Projection(self.layout.columns or (), positions)
+
+    def same(self, one: bytes | None, other: bytes | None) -> bool:
+        """Return whether two images have the same stored values."""
+        if one is None or other is None or one == other:
+            return one == other
+        return self._stored.read(one)[0] == self._stored.read(other)[0]
+
+
+def open_database(path: Path | str) -> sqlite3.Connection:
+    """Open a disposable database with a small cache."""
+    database = sqlite3.connect(path)
+    database.executescript("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -32768;")
+    return database
+
+
+class Store:
+    """The net changes of the transactions. A row keeps its identity if its key changes."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.db = folder, open_database(folder / "changes.db")
+        self.db.executescript(_SCHEMA)
+        self.tables: list[Table] = []
+
+    def close(self) -> None:
+        self.db.close()
+
+    def value(self, sql: str, *parameters: Any) -> Any:
+        """Return the first value of a query, or None if it has no rows."""
+        return (self.db.execute(sql, parameters).fetchone() or [None])[0]
+
+    def add_deletes(self, table: Table, rows: list[KeyedImage]) -> None:
+        if table.only_deletes:
+            sql = f"INSERT INTO changes (tbl, old_key, key, old) VALUES ({table.number}, ?1, ?1, ?2)"
+            self.db.executemany(sql, rows)
+        else:
+            for row in rows:
+                self.add(table, row, None)
+
+    def add(
+        self, table: Table, before: KeyedImage | None, after: KeyedImage | None, patch: bytes | None = None
+    ) -> None:
+        """Merge a row change into the earlier changes of that row."""
+        table.only_deletes = False
+        key, new = after or (before[0] if before else b"", None)
+        known = "SELECT id, new, patch FROM changes WHERE tbl = ?1 AND"
+        if before:
+            sql = f"{known} key = ?2 AND new IS NOT NULL"
+        else:  # A row that is inserted under the key of a deleted row replaces that row.
+            sql = f"{known} old_key = ?2 AND old_key != key AND new IS NULL UNION ALL {known} key = ?2"
+        found = self.db.execute(sql, (table.number, before[0] if before else key)).fetchone()
+        if found is None:
+            old_key, old = before or (None, None)
+            sql = "INSERT INTO changes (tbl, old_key, key, old, new, patch) VALUES (?, ?, ?, ?, ?, ?)"
+            self.db.execute(sql, (table.number, old_key, key, old, new, patch))
+            return
+        number, expected, was_patched = found
+        self.db.execute("UPDATE changes SET key = ?, new = ?, patch = ? WHERE id = ?", (key, new, patch, number))
+        if not was_patched and not table.same(expected, before[1] if before else None):
+            sql = "UPDATE changes SET touched = IFNULL(touched, 'a change that was not logged') WHERE id = ?"
+            self.db.execute(sql, (number,))
+
+    def touch(self, table: Table, keys: Iterable[bytes], gtid: str) -> None:
+        """Record that another transaction changed rows. Only the first such transaction is kept for each row."""
+        self._set_touched(table, keys, "?3", "touched IS NULL", gtid)
+
+    def untouch(self, table: Table, keys: Iterable[bytes], undone: GtidSet) -> None:
+        """Forget the changes that the transactions `undone` made to rows, because an undo has reversed them."""
+        self.db.create_function(
+            "undone", 1, lambda gtid: bool(gtid) and " " not in gtid and undone.contains(GtidSet.parse(gtid))
+        )
+        self._set_touched(table, keys, "?3", "undone(touched)", None)
+
+    def _set_touched(self, table: Table, keys: Iterable[bytes], value: str, condition: str, gtid: str | None) -> None:
+        rows = [(table.number, key, gtid) for key in keys]
+        for match in ("key = ?2", "old_key = ?2 AND old_key != key"):
+            self.db.executemany(
+                f"UPDATE changes SET touched = {value} WHERE tbl = ?1 AND {match} AND {condition}", rows
+            )
+
+    def finish(self) -> None:
+        """Drop the rows that have no net change, and mark those that others have changed as conflicts."""
+        self.db.create_function("same", 3, lambda number, old, new: self.tables[number].same(old, new))
+        self.db.executescript(
+            """
+            DELETE FROM changes WHERE CASE WHEN old IS NULL OR new IS NULL THEN old IS new
+                ELSE patch IS NULL AND same(tbl, old, new) END;
+            UPDATE changes SET conflict = 'changed again by ' || touched WHERE touched IS NOT NULL;
+            """
+        )
+
+    def changes(self, condition: str) -> Iterator[Change]:
+        return map(Change._make, self.db.execute(f"SELECT {COLUMNS} FROM changes NOT INDEXED WHERE {condition}"))
+
+
+def chunks(changes: Iterable[Change]) -> Iterator[list[Change]]:
+    """Split changes into lists that are small enough to stage at once."""
+    chunk: list[Change] = []
+    size = 0
+    for change in changes:
+        chunk.append(change)
+        size += change.size
+        if len(chunk) >= CHUNK_ROWS or size >= CHUNK_BYTES:
+            yield chunk
+            chunk, size = [], 0
+    if chunk:
+        yield chunk

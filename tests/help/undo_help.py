@@ -1,0 +1,89 @@
+"""Runs undo-transaction against test servers, in this process or in one that a test can kill."""
+
+import csv
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import uuid
+from pathlib import Path
+
+from binlog_help import sql
+from mysql_group import ROOT
+
+from steps.archive_binlogs.members import read_logs
+from steps.binlogs.archive import archives_of
+from steps.dumps.catalog import parse_time
+from steps.errors import Temporary
+from steps.mysql.gtid import GtidSet
+from steps.s3.bucket import Bucket
+from steps.undo_transaction.request import CONFLICTS_FILE, Cluster, Request
+from steps.undo_transaction.run import undo
+
+
+def live_cluster(name, created, addresses, bucket):
+    def primary():
+        for member in read_logs(addresses, ROOT):
+            if member.primary:
+                return member.address
+        raise Temporary("no primary")
+
+    return Cluster(name, parse_time(created), primary, ROOT, lambda: archives_of(bucket, "tiphys", name))
+
+
+def run_undo(source, gtids, *, apply=True, workflow=None, **options):
+    """Run an undo. The result gets the attribute `listed`, with the reason of each conflict by table and key."""
+    created = source.resource["metadata"]["creationTimestamp"]
+    cluster = live_cluster(source.name, created, source.addresses, source.bucket)
+    with tempfile.TemporaryDirectory() as folder:
+        result = undo(cluster, Request(gtids, workflow or uuid.uuid4().hex, apply, **options), Path(folder))
+        with (Path(folder) / CONFLICTS_FILE).open(newline="") as file:
+            result.listed = {(table, key): reason for table, key, reason in list(csv.reader(file))[1:]}
+    return result
+
+
+def start_undo(source, gtids, workflow, **options):
+    """Start an undo in a new process. It logs to its stderr, and prints its result as JSON."""
+    client = source.bucket.client
+    arguments = {
+        "cluster": [source.name, source.resource["metadata"]["creationTimestamp"], source.addresses],
+        "bucket": [client.meta.endpoint_url, source.bucket.name],
+        "request": {"gtids": str(gtids), "workflow": workflow, **options},
+    }
+    environment = {**os.environ, "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret-of-tests"}
+    command = [sys.executable, __file__, json.dumps(arguments)]
+    return subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+
+
+def work_tables(server):
+    return sql(server, "SELECT table_name FROM information_schema.tables WHERE table_schema = 'tiphys'")
+
+
+def _main(arguments):
+    import time
+
+    import boto3
+    from botocore.config import Config
+
+    endpoint, name = arguments["bucket"]
+    config = Config(s3={"addressing_style": "path"})
+    bucket = Bucket(boto3.client("s3", endpoint_url=endpoint, region_name="us-east-1", config=config), name)
+    request = Request(**{**arguments["request"], "gtids": GtidSet.parse(arguments["request"]["gtids"])}, apply=True)
+    started, cpu = time.monotonic(), time.process_time()
+    with tempfile.TemporaryDirectory() as folder:
+        result = undo(live_cluster(*arguments["cluster"], bucket), request, Path(folder))
+    peak = next(line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("VmHWM"))
+    outcome = {
+        "verdict": result.verdict,
+        "rows": result.rows,
+        "undo_gtids": str(result.undo_gtids),
+        "seconds": time.monotonic() - started,
+        "cpu_seconds": time.process_time() - cpu,
+        "peak_mib": int(peak.split()[1]) / 1024,
+    }
+    print(json.dumps(outcome))
+
+
+if __name__ == "__main__":
+    _main(json.loads(sys.argv[1]))

@@ -1,0 +1,407 @@
+"""undo-transaction on a real group with a real archive: results, conflicts and refusals."""
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+from binlog_help import purge, sql
+from mysql_group import GROUP, ROOT
+from undo_help import run_undo, work_tables
+
+from steps.binlogs.archive import Archive
+from steps.binlogs.documents import Fork
+from steps.mysql.connection import query, session
+from steps.mysql.gtid import GtidSet
+from steps.undo_transaction.report import write_reports
+from steps.undo_transaction.server import Server, remove_leftovers
+
+soak = pytest.mark.soak
+ITEMS = (
+    "CREATE TABLE t (id INT PRIMARY KEY, u INT UNIQUE, v VARCHAR(20))",
+    "INSERT INTO t VALUES (1, 1, 'one'), (2, 2, 'two'), (3, 3, 'three'), (4, 4, 'four')",
+)
+
+
+def family(action=""):
+    return (
+        "CREATE TABLE p (id INT PRIMARY KEY, v INT)",
+        f"CREATE TABLE c (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) {action})",
+        "INSERT INTO p VALUES (1, 0), (2, 0), (3, 0)",
+        "INSERT INTO c VALUES (1, 1), (2, 1), (3, 2)",
+    )
+
+
+def commit(source, *statements):
+    return source.commit("USE app", *statements)
+
+
+def state(source):
+    """Return the checksum and the rows of every table, after checking its indexes."""
+    found = {}
+    with session(source.primary.address, 3306, ROOT) as connection:
+        query(connection, "USE app")
+        for (name,) in query(connection, "SHOW TABLES"):
+            name = "`" + name.replace("`", "``") + "`"
+            assert query(connection, f"CHECK TABLE {name}")[-1][3] == "OK"
+            rows = sorted(query(connection, f"SELECT * FROM {name}"), key=repr)
+            has_json = " json" in query(connection, f"SHOW CREATE TABLE {name}")[0][1]
+            found[name] = rows, has_json or query(connection, f"CHECKSUM TABLE {name}")[0][1]
+    return found
+
+
+def logs_cascades(source):
+    return sql(source.primary, "SHOW VARIABLES LIKE 'innodb_native_foreign_keys'") == [
+        ("innodb_native_foreign_keys", "OFF")
+    ]
+
+
+def assert_undone_and_redone(source, setup, mistake, **options):
+    commit(source, *setup)
+    before = state(source)
+    gtids = commit(source, *mistake)
+    after = state(source)
+    assert before != after
+    result = run_undo(source, gtids, **options)
+    assert (result.verdict, result.problem, result.listed) == ("undone", "", {})
+    assert state(source) == before
+    assert run_undo(source, gtids).verdict == "nothing-to-do"
+    redo = run_undo(source, result.undo_gtids, **options)
+    assert (redo.verdict, redo.problem, redo.listed) == ("undone", "", {})
+    assert state(source) == after
+
+
+def test_dry_run_changes_nothing_and_the_undo_can_be_repeated_and_undone(source, tmp_path, capsys):
+    commit(source, *ITEMS)
+    before = state(source)
+    gtids = commit(source, "DELETE FROM t WHERE id < 3")
+    source.catch_up()
+    purge(source.primary)  # The first transaction is only in the archive, and the others are only on the server.
+    gtids |= commit(source, "UPDATE t SET v = '<b>secret' WHERE id = 3", "INSERT INTO t VALUES (9, 9, 'nine')")
+    after = state(source)
+
+    plan = run_undo(source, gtids, apply=False)
+    assert plan.summary() == ["The undo would change 4 rows.", "app.t: insert 2, update 1, delete 1"]
+    assert state(source) == after and not work_tables(source.primary)
+    html, data = write_reports(plan, "tiphys", tmp_path)
+    sample = json.loads(data.read_text())["tables"][0]["samples"][2]
+    assert (sample["before"]["v"], sample["after"]["v"]) == ("three", "<b>secret")
+    assert "&lt;b&gt;secret" in html.read_text()
+
+    done = run_undo(source, gtids, batch_rows=3)
+    assert (done.verdict, done.rows, len(done.undo_gtids), state(source)) == ("undone", 4, 2, before)
+    again = run_undo(source, gtids)
+    assert (again.verdict, again.rows, again.undo_gtids) == ("nothing-to-do", 0, done.undo_gtids)
+    assert run_undo(source, done.undo_gtids).verdict == "undone" and state(source) == after
+    assert run_undo(source, gtids).rows == 4 and state(source) == before
+    assert not sql(source.primary, "SHOW SCHEMAS LIKE 'tiphys'")
+    assert list(done.undo_gtids.parts) == [GROUP]
+    assert "secret" not in capsys.readouterr().err
+
+
+def test_later_changes_are_conflicts_that_refuse_or_are_skipped(source):
+    commit(source, *ITEMS, "INSERT INTO t VALUES (5, 5, 'five'), (6, 6, 'six')")
+    gtids = commit(source, "UPDATE t SET v = 'wrong' WHERE id <= 3", "DELETE FROM t WHERE id > 3")
+    commit(
+        source,
+        "UPDATE t SET u = 100 WHERE id = 1",  # Another column of the same row.
+        *("UPDATE t SET v = 'x' WHERE id = 2", "UPDATE t SET v = 'wrong' WHERE id = 2"),
+        *("INSERT INTO t VALUES (4, NULL, '')", "DELETE FROM t WHERE id = 4"),
+        "INSERT INTO t VALUES (50, 5, 'newer')",
+    )
+    live = state(source)
+    refused = run_undo(source, gtids)
+    assert (refused.verdict, refused.conflicts, state(source)) == ("refused", 4, live)
+    skipped = run_undo(source, gtids, skip_conflicts=True)
+    assert (skipped.verdict, skipped.rows) == ("incomplete", 2)
+    assert sorted(key for _, key in skipped.listed) == ["id=1", "id=2", "id=4", "id=5"]
+    assert skipped.listed["app.t", "id=5"] == "another row has its value of the key `u` of app.t"
+    expected = [(1, 100, "wrong"), (2, 2, "wrong"), (3, 3, "three"), (6, 6, "six"), (50, 5, "newer")]
+    assert sql(source.primary, "SELECT * FROM app.t ORDER BY id") == expected
+
+
+def test_skipped_parent_skips_its_children_and_newer_children_are_kept(source):
+    commit(source, *family("ON DELETE CASCADE"))
+    deleted = commit(source, "DELETE FROM c", "SET foreign_key_checks = 0", "DELETE FROM p")
+    inserted = commit(source, "INSERT INTO p VALUES (7, 0), (8, 0)")
+    commit(source, "INSERT INTO p VALUES (1, 5)", "DELETE FROM p WHERE id = 1", "INSERT INTO c VALUES (70, 7)")
+    result = run_undo(source, deleted | inserted, skip_conflicts=True, batch_rows=1)
+    assert set(result.listed) == {("app.p", "id=1"), ("app.c", "id=1"), ("app.c", "id=2"), ("app.p", "id=7")}
+    assert sql(source.primary, "SELECT id FROM app.p ORDER BY id") == [(2,), (3,), (7,)]
+    assert sql(source.primary, "SELECT * FROM app.c ORDER BY id") == [(3, 2), (70, 7)]
+
+
+@pytest.mark.parametrize(
+    "interference, problem, kept",
+    [
+        ("UPDATE t SET v = 'newer' WHERE id = 2", "a row changed during the run", [(2, 2, "newer")]),
+        pytest.param("INSERT INTO t VALUES (30, 3, 'newer')", "error 1062", [(30, 3, "newer")], marks=soak),
+        pytest.param("ALTER TABLE t MODIFY v VARCHAR(20) CHARSET latin1", "altered during the run", [], marks=soak),
+        pytest.param("TRUNCATE t", "altered during the run", [], marks=soak),
+        pytest.param("RENAME TABLE t TO t2, spare TO t", "altered during the run", [], marks=soak),
+    ],
+)
+def test_change_during_the_run_stops_it_as_incomplete(source, interference, problem, kept):
+    commit(source, *ITEMS, "CREATE TABLE spare LIKE t")
+    gtids = commit(source, "UPDATE t SET v = 'wrong' WHERE id <= 2", "DELETE FROM t WHERE id = 3")
+    pending = [interference]
+
+    def interfere():
+        if pending and sql(source.primary, "SELECT v FROM app.t WHERE id = 1") == [("one",)]:
+            commit(source, pending.pop())
+        return ""
+
+    result = run_undo(source, gtids, batch_rows=1, should_stop=interfere)
+    assert result.verdict == "incomplete" and problem in result.problem
+    assert result.rows == len(result.undo_gtids) == result.tables[0].undone >= 1
+    assert result.conflicts == len(kept)
+    assert sql(source.primary, "SELECT * FROM app.t WHERE v = 'newer'") == kept
+
+
+@soak
+@pytest.mark.parametrize("referenced", ["id", "code"])
+def test_child_added_during_the_run_is_not_cascaded_into(source, referenced):
+    commit(
+        source,
+        "CREATE TABLE p (id INT PRIMARY KEY, code INT UNIQUE)",
+        f"CREATE TABLE c (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p ({referenced}) ON DELETE CASCADE)",
+    )
+    gtids = commit(source, "INSERT INTO p VALUES (1, 1), (2, 2)")
+
+    def interfere():
+        if sql(source.primary, "SELECT id FROM app.p") == [(2,)]:
+            commit(source, "INSERT INTO c VALUES (1, 2)")
+        return ""
+
+    result = run_undo(source, gtids, batch_rows=1, should_stop=interfere)
+    assert (result.verdict, list(result.listed)) == ("incomplete", [("app.p", "id=2")])
+    assert sql(source.primary, "SELECT * FROM app.c JOIN app.p ON p.id = c.p") == [(1, 2, 2, 2)]
+
+
+def typed(kind, *values):
+    rows = ", ".join(f"({number}, {value})" for number, value in enumerate(values))
+    setup = [f"CREATE TABLE t (id INT PRIMARY KEY, v {kind})", f"INSERT INTO t VALUES {rows}"]
+    return setup, ["SET time_zone = '+05:30'", "DELETE FROM t WHERE id = 0", "UPDATE t SET v = NULL"]
+
+
+DOCUMENTS = [
+    "CREATE TABLE t (id INT PRIMARY KEY, a JSON, n INT, b JSON)",
+    """INSERT INTO t VALUES (1, '{"k": "aaaaaaaaaaaaaaaaaaaaaaaaa", "l": [1, 2]}', 0, '{"k": "bbbbbbbbbbbbbbbbb", "m": 1}')""",
+]
+TREE = [
+    "CREATE TABLE t (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES t (id))",
+    "INSERT INTO t VALUES (9, NULL), (8, 9), (7, 8), (6, 6), (1, NULL), (2, 1)",
+    "UPDATE t SET up = 2 WHERE id = 1",
+]
+CASES = {
+    "json": typed("JSON", """'{"a": null, "b": [], "ü": "漢"}'""", "JSON_ARRAY(1.50, CAST('2020-01-02' AS DATE))"),
+    "partial-json": (
+        DOCUMENTS,
+        [
+            "SET binlog_row_value_options = PARTIAL_JSON",
+            "UPDATE t SET a = JSON_SET(a, '$.k', 'x'), b = JSON_REMOVE(b, '$.m')",
+            "UPDATE t SET b = JSON_REPLACE(b, '$.k', 'y'), n = 1",
+        ],
+    ),
+    "decimal": typed("DECIMAL(65, 30)", f"{'9' * 35}.{'9' * 30}", "-0.000000000000000000000000000001"),
+    "double": typed("DOUBLE", "0.1e0 + 0.2e0", "4.9e-324"),
+    "bit": typed("BIT(64)", "0xFFFFFFFFFFFFFFFF", "1"),
+    "set": typed("SET('a', 'b''c', '')", "7", "2"),
+    "unsigned": typed("BIGINT UNSIGNED", "18446744073709551615", "9223372036854775808"),
+    "geometry": typed("GEOMETRY", "ST_GeomFromText('POINT(1 2)', 4326)", "POINT(3, 4)"),
+    "timestamp": typed("TIMESTAMP(6) NULL", "'2026-03-29 02:30:00.000001'", "'2038-01-18 03:14:07.999999'"),
+    "latin1": typed("VARCHAR(9) CHARSET latin1", "X'81E4FF'", "X'00205C20'"),
+    "large-blob": typed("LONGBLOB", "REPEAT(X'00FF27', 2000000)", "REPEAT('b', 3000000)"),
+    "generated-and-invisible": (
+        [
+            "CREATE TABLE t (id INT PRIMARY KEY, a INT DEFAULT (id + 1), h INT INVISIBLE, s INT AS (a * 2) STORED,"
+            " v TEXT AS (CONCAT(a, 'x')), w INT AS (a + 1), at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6), UNIQUE (w))",
+            "INSERT INTO t (id, a, h) VALUES (1, 10, 1), (2, 20, 2), (3, 30, 3)",
+        ],
+        ["DELETE FROM t WHERE id = 1", "UPDATE t SET a = a - 10, h = 0 ORDER BY id"],
+    ),
+    "generated-invisible-key": (
+        ["SET sql_generate_invisible_primary_key = ON", "CREATE TABLE t (a INT)", "INSERT INTO t VALUES (1), (1), (1)"],
+        ["DELETE FROM t LIMIT 1", "UPDATE t SET a = 2 LIMIT 1", "INSERT INTO t VALUES (1)"],
+    ),
+    "unique-key-only": (
+        ["CREATE TABLE t (v INT, a INT NOT NULL UNIQUE)", "INSERT INTO t VALUES (1, 1), (1, 2)"],
+        ["DELETE FROM t LIMIT 1", "UPDATE t SET a = 5"],
+    ),
+    "functional-and-multi-valued-indexes": (
+        [
+            "CREATE TABLE t (id INT PRIMARY KEY, n VARCHAR(9), j JSON, UNIQUE ((CONCAT(LOWER(n), 'x''y'))),"
+            " KEY ((CAST(j->'$.z' AS UNSIGNED ARRAY))))",
+            """INSERT INTO t VALUES (1, 'A', '{"z": [1, 2]}'), (2, 'B', '{"z": [3]}'), (3, 'C', '{"z": []}')""",
+        ],
+        ["DELETE FROM t WHERE id = 1", """UPDATE t SET n = 'a', j = '{"z": [7]}' WHERE id = 2"""],
+    ),
+    "partitions": (
+        [
+            "CREATE TABLE t (id INT PRIMARY KEY, v INT) PARTITION BY HASH (id) PARTITIONS 3",
+            "INSERT INTO t VALUES (1, 1), (2, 2)",
+        ],
+        ["UPDATE t SET id = id + 10", "DELETE FROM t LIMIT 1"],
+    ),
+    "triggers": (
+        [
+            *ITEMS,
+            "CREATE TABLE log (id INT AUTO_INCREMENT PRIMARY KEY)",
+            "CREATE TRIGGER d AFTER DELETE ON t FOR EACH ROW INSERT INTO log VALUES ()",
+            "CREATE TRIGGER i AFTER INSERT ON t FOR EACH ROW INSERT INTO log VALUES ()",
+        ],
+        ["DELETE FROM t"],
+    ),
+    "compressed": (ITEMS, ["SET binlog_transaction_compression = ON", "UPDATE t SET v = REPEAT('x', 20)"]),
+    "xa": (ITEMS, ["XA START 'a b'", "DELETE FROM t", "XA END 'a b'", "XA PREPARE 'a b'", "XA COMMIT 'a b'"]),
+    "xa-one-phase": (ITEMS, ["XA START 'a'", "DELETE FROM t", "XA END 'a'", "XA COMMIT 'a' ONE PHASE"]),
+    "savepoint": (ITEMS, ["BEGIN", "DELETE FROM t LIMIT 1", "SAVEPOINT s", "DELETE FROM t", "ROLLBACK TO s", "COMMIT"]),
+    "shifted-keys": (ITEMS, ["UPDATE t SET id = id + 1, u = u + 1 ORDER BY id DESC"]),
+    "replace": (ITEMS, ["REPLACE INTO t VALUES (1, 2, 'x')"]),
+    "swapped-values": (ITEMS, ["UPDATE t SET u = -u WHERE id < 3", "UPDATE t SET u = 3 + u WHERE id < 3"]),
+    "collation": (
+        ["CREATE TABLE t (k VARCHAR(9) PRIMARY KEY, v INT)", "INSERT INTO t VALUES ('a', 1), ('e', 2)"],
+        ["UPDATE t SET k = 'A' WHERE v = 1", "DELETE FROM t WHERE v = 2", "INSERT INTO t VALUES ('É', 3)"],
+    ),
+    "odd-names": (
+        [
+            "CREATE TABLE `a``.%s ü'` (`i d%s` INT PRIMARY KEY, `x``'` INT UNIQUE)",
+            "INSERT INTO `a``.%s ü'` VALUES (1, 1), (2, 2)",
+        ],
+        ["DELETE FROM `a``.%s ü'` LIMIT 1", "UPDATE `a``.%s ü'` SET `x``'` = 1"],
+    ),
+    "self-references-and-cycles": (TREE, ["SET foreign_key_checks = 0", "DELETE FROM t"]),
+    "parent-replaced": (
+        family(),
+        ["SET foreign_key_checks = 0", "UPDATE p SET id = id + 10", "INSERT INTO p VALUES (1, 9), (2, 9)"],
+    ),
+    "reference-in-another-case": (
+        [
+            "CREATE TABLE p (k VARCHAR(9) PRIMARY KEY)",
+            "CREATE TABLE c (id INT PRIMARY KEY, k VARCHAR(20), FOREIGN KEY (k) REFERENCES p (k))",
+            *("INSERT INTO p VALUES ('a')", "INSERT INTO c VALUES (1, 'A')"),
+        ],
+        ["DELETE FROM c", "DELETE FROM p"],
+    ),
+}
+QUICK = ("partial-json", "swapped-values", "self-references-and-cycles")
+
+
+@pytest.mark.parametrize("case", [pytest.param(case, marks=() if case in QUICK else soak) for case in CASES])
+def test_rows_return_exactly_and_the_undo_can_be_undone(source, case):
+    assert_undone_and_redone(source, *CASES[case], batch_rows=4 if case == "parent-replaced" else 2)
+
+
+@pytest.mark.parametrize(
+    "action, mistake",
+    [
+        ("ON DELETE CASCADE", "DELETE FROM p"),
+        pytest.param("ON DELETE SET NULL", "DELETE FROM p", marks=soak),
+        pytest.param("ON UPDATE CASCADE", "UPDATE p SET id = id + 1 ORDER BY id DESC", marks=soak),
+        pytest.param("ON UPDATE SET NULL", "UPDATE p SET id = id + 10", marks=soak),
+    ],
+)
+def test_cascades_are_undone_if_logged_and_refused_otherwise(source, action, mistake):
+    if logs_cascades(source):
+        assert_undone_and_redone(source, family(action), [mistake])
+        return
+    commit(source, *family(action))
+    assert run_undo(source, commit(source, "UPDATE p SET v = 1")).verdict == "undone"
+    result = run_undo(source, commit(source, mistake))
+    assert result.verdict == "refused" and "may have cascaded" in result.problem and "recover-table" in result.problem
+
+
+REFUSALS = {
+    "ddl": (["TRUNCATE t"], [], "is a statement (TRUNCATE TABLE)"),
+    "altered": (["DELETE FROM t"], ["ALTER TABLE t MODIFY u INT UNSIGNED"], "app.t was altered since"),
+    "minimal": (["SET binlog_row_image = MINIMAL", "DELETE FROM t"], [], "incomplete row images"),
+    "noblob": (["SET binlog_row_image = NOBLOB", "DELETE FROM b"], [], "incomplete row images"),
+    "column-dropped": (["DELETE FROM t"], ["ALTER TABLE t DROP v"], "app.t was altered since"),
+    "column-added": (["DELETE FROM t"], ["ALTER TABLE t ADD w INT"], "app.t was altered since"),
+    "column-renamed": (["DELETE FROM t"], ["ALTER TABLE t RENAME COLUMN v TO w"], "app.t was altered since"),
+    "recreated": (["DELETE FROM t"], ["DROP TABLE t", ITEMS[0]], "app.t was altered since"),
+    "dropped": (["DELETE FROM t"], ["DROP TABLE t"], "dropped or renamed"),
+    "key-dropped": (["DELETE FROM b"], ["ALTER TABLE b DROP PRIMARY KEY"], "with a primary key"),
+    "system-schema": (["DELETE FROM mysql_innodb_cluster_metadata.instances"], [], "belongs to the server"),
+    "xa-rolled-back": (
+        ["XA START 'a'", "DELETE FROM t", "XA END 'a'", "XA PREPARE 'a'"],
+        ["XA ROLLBACK 'a'"],
+        "rolled back",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", [pytest.param(case, marks=soak if at > 2 else ()) for at, case in enumerate(REFUSALS)])
+def test_refusal_changes_nothing(source, case):
+    mistake, later, message = REFUSALS[case]
+    commit(source, *ITEMS, "CREATE TABLE b (id INT PRIMARY KEY, v BLOB)", "INSERT INTO b VALUES (1, 'x')")
+    gtids = commit(source, *mistake)
+    commit(source, *later)
+    live = state(source)
+    result = run_undo(source, gtids)
+    assert result.verdict == "refused" and message in result.problem
+    assert state(source) == live and not work_tables(source.primary)
+
+
+def test_gtids_outside_the_current_history_are_refused(source):
+    assert "has not executed" in run_undo(source, GtidSet.parse(f"{GROUP}:999999999")).problem
+    assert "older than the binlog archive" in run_undo(source, GtidSet.parse(f"{GROUP}:1")).problem
+    commit(source, *ITEMS)
+    gtids = commit(source, "DELETE FROM t")
+    source.catch_up()
+    history, now = source.archive.history, datetime.now(UTC)
+    ended = replace(history, id="20200101-000000-0", created=now.replace(year=2020), cluster_created=history.created)
+    older = Archive(source.bucket, replace(ended, ended_by=Fork(after=now, found=now, reason="test")))
+    for piece in source.archive.pieces(range(source.archive.extent().last.number + 1)):
+        older.append(piece)
+    older.save_history()
+    assert f"set history={history.id}" in run_undo(source, gtids).problem
+    assert "Use recover-table" in run_undo(source, gtids, history=ended.id).problem
+    assert run_undo(source, gtids, history=history.id).verdict == "undone"
+
+
+@soak
+def test_two_mistakes_on_one_row_can_be_undone_in_reverse_order(source):
+    commit(source, *ITEMS)
+    before = state(source)
+    first, second = commit(source, "UPDATE t SET v = 'a'"), commit(source, "DELETE FROM t WHERE id < 3")
+    assert run_undo(source, first).conflicts == 2
+    assert [run_undo(source, gtids).verdict for gtids in (second, first)] == ["undone", "undone"]
+    assert state(source) == before
+
+
+@soak
+def test_old_rows_that_collide_with_each_other_are_conflicts(source):
+    commit(source, *ITEMS)
+    gtids = commit(source, "DELETE FROM t WHERE id = 1")
+    commit(source, "INSERT INTO t VALUES (10, 1, 'newer')")
+    gtids |= commit(source, "DELETE FROM t WHERE id = 10")
+    assert sorted(run_undo(source, gtids).listed) == [("app.t", "id=1"), ("app.t", "id=10")]
+
+
+@soak
+def test_server_limits_split_batches_and_refuse_a_row_that_cannot_fit(source):
+    limits = {
+        "group_replication_transaction_size_limit": 400_000,
+        "max_allowed_packet": 1 << 18,
+        "sql_require_primary_key": 1,
+    }
+    commit(source, "CREATE TABLE t (id INT PRIMARY KEY, v LONGBLOB)")
+    commit(source, *(f"INSERT INTO t VALUES ({n}, REPEAT('x', {30_000 if n else 250_000}))" for n in range(40)))
+    small, large = commit(source, "DELETE FROM t WHERE id > 0"), commit(source, "DELETE FROM t")
+    source.catch_up()
+    sql(source.primary, *(f"SET GLOBAL {name} = {value}" for name, value in limits.items()))
+    try:
+        assert run_undo(source, small).rows == 39
+        assert "max_allowed_packet is 262,144" in run_undo(source, large).problem
+    finally:
+        sql(source.primary, *(f"SET GLOBAL {name} = DEFAULT" for name in limits))
+    assert sql(source.primary, "SELECT COUNT(*), SUM(LENGTH(v)) FROM app.t") == [(39, 39 * 30_000)]
+
+
+def test_work_tables_are_removed_only_after_their_session_has_ended(source):
+    with session(source.primary.address, 3306, ROOT) as other, session(source.primary.address, 3306, ROOT) as own:
+        Server(own, "run").create_progress_table()
+        assert remove_leftovers(other) == 0 and work_tables(source.primary)
+        query(own, "DO RELEASE_ALL_LOCKS()")
+        assert remove_leftovers(other) == 1 and not work_tables(source.primary)

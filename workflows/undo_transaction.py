@@ -1,0 +1,49 @@
+"""Reverses the row changes of transactions on the live cluster."""
+
+from __future__ import annotations
+
+from hera.workflows import Step, Steps, WorkflowTemplate
+
+from steps.undo.step import drill_undo
+from steps.undo_transaction.step import undo_preflight, undo_transaction
+from workflows.drills import approval_of, told_folder
+from workflows.overrides import AFTER_FAILURE
+from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.sizes import MOVING
+
+DESCRIPTION = """\
+Reverses the row changes of the transactions in `gtid` while clients keep writing. It needs the binlog archive, but no
+backup. It is a dry run unless `dry-run` is false. The report shows the rows per table, sample values and conflicts.
+
+A row that has changed again since is a conflict, and is never overwritten. The run refuses DDL, incomplete row images,
+tables that were altered since, and cascades that were not logged; use `recover-table` for those. A production cluster
+needs an approval.
+"""
+
+
+def _planned(name: str) -> str:
+    return f"{{{{steps.{undo_preflight.name}.outputs.parameters.{name}}}}} == true"
+
+
+def build() -> WorkflowTemplate:
+    """Return the template. After a failure, its exit handler releases the cluster lock and drops the work tables."""
+    with runbook(
+        "undo-transaction",
+        title="Undo transactions",
+        summary="Reverses a wrong DELETE, UPDATE or INSERT.",
+        description=DESCRIPTION,
+        parameters=workflow_parameters([undo_preflight, undo_transaction]),
+        entrypoint="undo",
+        on_exit="afterwards",
+    ) as template:
+        preflight = told_folder(container(undo_preflight, s3=True, backup_key=True, size=MOVING))
+        apply = told_folder(container(undo_transaction, s3=True, backup_key=True, size=MOVING))
+        clean_up = container(drill_undo, timeout="5m")
+        approval = approval_of("Change the rows, as the output `summary` and the report describe?")
+        with Steps(name="afterwards"):
+            call(drill_undo, clean_up, when=AFTER_FAILURE, values={"keep-ledger": "false"})
+        with Steps(name="undo"):
+            call(undo_preflight, preflight)
+            Step(name="approval", template=approval.name, when=_planned("needs-approval"))
+            call(undo_transaction, apply, when=_planned("go"))
+    return template
