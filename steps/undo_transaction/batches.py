@@ -13,7 +13,7 @@ import mysql.connector
 
 from steps import polling
 from steps.errors import StepError, Temporary
-from steps.mysql.connection import query
+from steps.mysql.connection import query, refuses_statement
 from steps.mysql.gtid import GtidSet
 from steps.undo_transaction.checks import Checks, Related
 from steps.undo_transaction.definitions import read_fingerprint
@@ -35,6 +35,8 @@ _BUSY = frozenset({1205, 1213, 1317, 3572})
 """Lock wait timeout, deadlock, interruption by the watchdog, and NOWAIT."""
 _REJECTED = frozenset({1032, 1062, 1216, 1217, 1451, 1452, 1586, 1761, 1762})
 """Missing row, duplicate key, and foreign key violations."""
+_INTERRUPTED = frozenset({1836, 4031, 4094})
+"""Read-only mode, an idle session, and a change of the primary."""
 _NO_SUCH_TABLE = frozenset({1049, 1146})
 _WAITING = "SELECT 1 FROM performance_schema.data_lock_waits WHERE requesting_thread_id = PS_THREAD_ID({}) LIMIT 1"
 
@@ -141,7 +143,11 @@ class Applier:
                 server.run("ROLLBACK")
                 return False
         except mysql.connector.Error as error:
+            if error.errno in _INTERRUPTED:
+                raise Temporary(f"The primary ended a batch with error {error.errno}.") from None
             if error.errno not in _BUSY | _REJECTED:
+                if refuses_statement(error):
+                    raise Stopped(f"the server rejected a batch with error {error.errno}") from None
                 raise
             server.run("ROLLBACK")
             if error.errno in _BUSY:
@@ -214,7 +220,7 @@ class Applier:
     def _steps(self, batch: list[Change]) -> Iterator[_Step]:
         for cycle, group in groupby(batch, lambda change: change.cycle):
             if not cycle:
-                for _, table, old, new, _, _ in group:
+                for _, table, old, new, _, _, _ in group:
                     kind = UPDATE if old and new else INSERT if old else DELETE
                     yield table, kind, True, (new or b"") + (old or b"")
                 continue

@@ -1,6 +1,6 @@
 """Compares changes with the live tables, to find conflicts and the order in which changes must be undone.
 
-The plan checks all changes without locks. Each batch checks its own changes again, and locks the rows that it relies on.
+The plan checks all changes without locks. Each batch checks its own changes again, and locks the rows that it needs.
 """
 
 from __future__ import annotations
@@ -89,6 +89,8 @@ class Checks:
         """Stage changes of one table and compare them with the live rows. The caller must roll the staging back."""
         table = staging.table.definition
         has_old, has_new = any(change.old for change in changes), any(change.new for change in changes)
+        if not has_new and not self._locking and self._keys_are_free(staging, changes):
+            return
         staging.load(changes)
         if has_new:
             self._compare_rows(staging)
@@ -102,6 +104,21 @@ class Checks:
 
     def resolve(self) -> None:
         self._db.executescript(_RESOLVE)
+
+    def _keys_are_free(self, staging: Staging, changes: Sequence[Change]) -> bool:
+        """Return True if deleted rows only need their integer key to be unused, and it is. This avoids staging them."""
+        table = staging.table.definition
+        unique = [part.column for index in table.indexes if index.unique for part in index.parts]
+        related = table.parents or any(key.child in self._related.changed for key in table.children)
+        column = unique[0] if len(unique) == 1 else None
+        if related or staging.table.interleaved or column is None or not column.is_integer:
+            return False
+        signed = "unsigned" not in column.type
+        keys = [int.from_bytes(change.key[1:], "little", signed=signed) for change in changes]
+        select = f"SELECT 1 FROM {table.name.sql} WHERE {column.of('')}"
+        if not self._server.run_private(f"{select} BETWEEN {min(keys)} AND {max(keys)} LIMIT 1"):
+            return True
+        return not self._server.run_private(f"{select} IN ({','.join(map(str, keys))}) LIMIT 1")
 
     def _lock(self, mode: str, alias: str) -> str:
         return f" FOR {mode} OF {alias} NOWAIT" if self._locking else ""

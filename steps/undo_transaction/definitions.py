@@ -34,6 +34,10 @@ class Column(NamedTuple):
     virtual: bool
     nullable: bool
 
+    @property
+    def is_integer(self) -> bool:
+        return self.kind in ("tinyint", "smallint", "mediumint", "int", "bigint")
+
     def of(self, alias: str) -> str:
         return f"{alias}.{quoted(self.name)}" if alias else quoted(self.name)
 
@@ -51,7 +55,7 @@ class Column(NamedTuple):
         value = f"LEFT({self.of(alias)}, {length})" if length else self.of(alias)
         if self.collation and self.kind not in ("enum", "set"):
             return f"WEIGHT_STRING({f'RTRIM({value})' if self.pads else value})"
-        if self.kind.endswith("int"):  # ZEROFILL changes the text of a number.
+        if self.is_integer:  # ZEROFILL changes the text of a number.
             return f"CAST({value} + 0 AS BINARY)"
         return value if length else self.exact(alias)
 
@@ -194,9 +198,9 @@ def _read_foreign_keys(server: Server, condition: str, name: Name) -> tuple[Fore
     keys = []
     for schema, table, key, parent_schema, parent, *rules in server.run(_FOREIGN_KEYS + condition, name):
         pairs = server.run(
-            "SELECT column_name, referenced_column_name FROM information_schema.key_column_usage WHERE table_schema = %s"
-            " AND table_name = %s AND constraint_name = %s AND referenced_column_name IS NOT NULL"
-            " ORDER BY ordinal_position",
+            "SELECT column_name, referenced_column_name FROM information_schema.key_column_usage"
+            " WHERE table_schema = %s AND table_name = %s AND constraint_name = %s"
+            " AND referenced_column_name IS NOT NULL ORDER BY ordinal_position",
             [schema, table, key],
         )
         own, referenced = zip(*pairs, strict=True)

@@ -12,10 +12,11 @@ from pathlib import Path
 from steps.undo_transaction.store import Store
 
 _SPREAD_CONFLICTS = """
-UPDATE changes SET conflict = (SELECT reason FROM conflicts WHERE change = id) WHERE id IN (SELECT change FROM conflicts);
+UPDATE changes SET conflict = (SELECT reason FROM conflicts WHERE change = id)
+    WHERE conflict IS NULL AND id IN (SELECT change FROM conflicts);
 CREATE INDEX needed ON edges (needs);
 WITH RECURSIVE stuck(id) AS (
-    SELECT change FROM conflicts UNION SELECT change FROM edges JOIN stuck ON needs = stuck.id
+    SELECT id FROM changes WHERE conflict IS NOT NULL UNION SELECT change FROM edges JOIN stuck ON needs = stuck.id
 )
 UPDATE changes SET conflict = 'depends on a row that has a conflict' WHERE conflict IS NULL AND id IN stuck;
 """
@@ -43,7 +44,7 @@ def _disk_array(stack: ExitStack, folder: Path, size: int) -> memoryview:
 
 
 def _components(db: sqlite3.Connection, *arrays: memoryview) -> Iterator[tuple[int, int, int]]:
-    """Yield the level, cycle and ID of each change that has dependencies, using Tarjan's algorithm without recursion."""
+    """Yield the level, cycle and ID of each dependent change, using Tarjan's algorithm without recursion."""
     index, low, last_edge, caller, below, level = arrays
     next_edge = "SELECT MIN(needs) FROM edges WHERE change = ? AND needs > ?"
     visited = top = 0

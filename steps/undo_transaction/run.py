@@ -136,7 +136,8 @@ class _Attempt:
         checks = Checks(server, store.db, self._related)
         bar = Progress("Checking rows", store.value("SELECT COUNT(*) FROM changes"), "rows")
         for staging in self._stagings:
-            for chunk in chunks(store.changes(f"tbl = {staging.table.number} AND conflict IS NULL")):
+            # Known conflicts are checked too, so that no child is restored under a newer row with its parent's key.
+            for chunk in chunks(store.changes(f"tbl = {staging.table.number}")):
                 server.run("BEGIN")
                 checks.examine(staging, chunk)
                 server.run("ROLLBACK")

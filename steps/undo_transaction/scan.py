@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 from datetime import datetime
+from itertools import pairwise
 from typing import NamedTuple, NoReturn
 
 from steps.binlogs.events import HEADER, QUERY, Event, Transaction, event_body
@@ -169,7 +170,7 @@ class Scan:
             if name in self._tables and "TEMPORARY" not in statement.modifiers:
                 cannot_undo(f"{name} was altered since, by {gtid} ({what})")
         words = [token.word for token in statement.body.tokens]
-        drops_key = any(pair in (("DROP", "FOREIGN"), ("DROP", "CONSTRAINT")) for pair in zip(words, words[1:]))
+        drops_key = any(pair in (("DROP", "FOREIGN"), ("DROP", "CONSTRAINT")) for pair in pairwise(words))
         if self._cascades_unknown and drops_key:
             cannot_undo(f"{gtid} dropped a constraint of {names[0]}, which may have had cascades that were not logged")
 

@@ -17,7 +17,7 @@ from steps.undo_transaction.images import Projection
 KeyedImage = tuple[bytes, bytes]
 """A row's key and its full image."""
 CHUNK_ROWS, CHUNK_BYTES = 5000, 4 << 20
-COLUMNS = "id, tbl, old, new, patch, cycle"
+COLUMNS = "id, tbl, old, new, patch, cycle, IFNULL(old_key, key)"
 SIZE = "(IFNULL(LENGTH(old), 0) + IFNULL(LENGTH(new), 0))"
 
 _SCHEMA = """
@@ -39,6 +39,7 @@ class Change(NamedTuple):
         new: The image that the live row must have, or None if the row was deleted.
         patch: The after image of a partial JSON update that must be applied to `new`, with its column bitmap.
         cycle: Identifies changes that depend on each other and must be undone together. 0 for all other changes.
+        key: The key of the old image, if there is one, as a projection.
     """
 
     id: int
@@ -47,6 +48,7 @@ class Change(NamedTuple):
     new: bytes | None
     patch: bytes | None
     cycle: int
+    key: bytes
 
     @property
     def size(self) -> int:

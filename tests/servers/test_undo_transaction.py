@@ -124,10 +124,10 @@ def test_skipped_parent_skips_its_children_and_newer_children_are_kept(source):
     commit(source, *family("ON DELETE CASCADE"))
     deleted = commit(source, "DELETE FROM c", "SET foreign_key_checks = 0", "DELETE FROM p")
     inserted = commit(source, "INSERT INTO p VALUES (7, 0), (8, 0)")
-    commit(source, "INSERT INTO p VALUES (1, 5)", "DELETE FROM p WHERE id = 1", "INSERT INTO c VALUES (70, 7)")
+    commit(source, "INSERT INTO p VALUES (1, 5)", "INSERT INTO c VALUES (70, 7)")
     result = run_undo(source, deleted | inserted, skip_conflicts=True, batch_rows=1)
     assert set(result.listed) == {("app.p", "id=1"), ("app.c", "id=1"), ("app.c", "id=2"), ("app.p", "id=7")}
-    assert sql(source.primary, "SELECT id FROM app.p ORDER BY id") == [(2,), (3,), (7,)]
+    assert sql(source.primary, "SELECT id FROM app.p ORDER BY id") == [(1,), (2,), (3,), (7,)]
     assert sql(source.primary, "SELECT * FROM app.c ORDER BY id") == [(3, 2), (70, 7)]
 
 
@@ -186,7 +186,7 @@ def typed(kind, *values):
 
 DOCUMENTS = [
     "CREATE TABLE t (id INT PRIMARY KEY, a JSON, n INT, b JSON)",
-    """INSERT INTO t VALUES (1, '{"k": "aaaaaaaaaaaaaaaaaaaaaaaaa", "l": [1, 2]}', 0, '{"k": "bbbbbbbbbbbbbbbbb", "m": 1}')""",
+    """INSERT INTO t VALUES (1, '{"k": "aaaaaaaaaaaaaaaaaaaa", "l": [1]}', 0, '{"k": "bbbbbbbbbbbbbbb", "m": 1}')""",
 ]
 TREE = [
     "CREATE TABLE t (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES t (id))",
@@ -215,7 +215,8 @@ CASES = {
     "generated-and-invisible": (
         [
             "CREATE TABLE t (id INT PRIMARY KEY, a INT DEFAULT (id + 1), h INT INVISIBLE, s INT AS (a * 2) STORED,"
-            " v TEXT AS (CONCAT(a, 'x')), w INT AS (a + 1), at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6), UNIQUE (w))",
+            " v TEXT AS (CONCAT(a, 'x')), w INT AS (a + 1),"
+            " at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6), UNIQUE (w))",
             "INSERT INTO t (id, a, h) VALUES (1, 10, 1), (2, 20, 2), (3, 30, 3)",
         ],
         ["DELETE FROM t WHERE id = 1", "UPDATE t SET a = a - 10, h = 0 ORDER BY id"],
@@ -358,6 +359,14 @@ def test_gtids_outside_the_current_history_are_refused(source):
     assert f"set history={history.id}" in run_undo(source, gtids).problem
     assert "Use recover-table" in run_undo(source, gtids, history=ended.id).problem
     assert run_undo(source, gtids, history=history.id).verdict == "undone"
+
+
+@pytest.mark.parametrize("kind, key", [("INT", -5), pytest.param("BIGINT UNSIGNED", 2**64 - 1, marks=soak)])
+def test_key_that_was_taken_without_logging_is_a_conflict(source, kind, key):
+    commit(source, f"CREATE TABLE t (id {kind} PRIMARY KEY)", f"INSERT INTO t VALUES (1), ({key})")
+    gtids = commit(source, "DELETE FROM t")
+    commit(source, "SET sql_log_bin = 0", f"INSERT INTO t VALUES ({key})")
+    assert list(run_undo(source, gtids).listed) == [("app.t", f"id={key}")]
 
 
 @soak
