@@ -13,12 +13,12 @@ import mysql.connector
 
 from steps import polling
 from steps.errors import StepError, Temporary
-from steps.mysql.connection import query, refuses_statement
+from steps.mysql.connection import query
 from steps.mysql.gtid import GtidSet
 from steps.undo_transaction.checks import Checks, Related
 from steps.undo_transaction.definitions import read_fingerprint
 from steps.undo_transaction.images import DELETE, INSERT, UPDATE, EventWriter, bitmap
-from steps.undo_transaction.server import IDLE_SECONDS, Server
+from steps.undo_transaction.server import IDLE_SECONDS, Server, is_permanent
 from steps.undo_transaction.staging import Staging
 from steps.undo_transaction.store import CHUNK_BYTES, COLUMNS, Change, Store, open_database
 
@@ -35,8 +35,6 @@ _BUSY = frozenset({1205, 1213, 1317, 3572})
 """Lock wait timeout, deadlock, interruption by the watchdog, and NOWAIT."""
 _REJECTED = frozenset({1032, 1062, 1216, 1217, 1451, 1452, 1586, 1761, 1762})
 """Missing row, duplicate key, and foreign key violations."""
-_INTERRUPTED = frozenset({1836, 4031, 4094})
-"""Read-only mode, an idle session, and a change of the primary."""
 _NO_SUCH_TABLE = frozenset({1049, 1146})
 _WAITING = "SELECT 1 FROM performance_schema.data_lock_waits WHERE requesting_thread_id = PS_THREAD_ID({}) LIMIT 1"
 
@@ -130,7 +128,7 @@ class Applier:
         server = self._server
         try:
             server.run("BEGIN")
-            # This row must come first, because it tells a later scan that the transaction belongs to an undo.
+            # This row must come first, because a later scan recognizes the transactions of an undo by it.
             values = [self._batches + 1, len(batch), str(self._wanted)]
             server.run(f"INSERT INTO {server.progress.sql} VALUES (%s, %s, %s)", values)
             for number in {change.table for change in batch}:
@@ -143,10 +141,8 @@ class Applier:
                 server.run("ROLLBACK")
                 return False
         except mysql.connector.Error as error:
-            if error.errno in _INTERRUPTED:
-                raise Temporary(f"The primary ended a batch with error {error.errno}.") from None
             if error.errno not in _BUSY | _REJECTED:
-                if refuses_statement(error):
+                if is_permanent(error):
                     raise Stopped(f"the server rejected a batch with error {error.errno}") from None
                 raise
             server.run("ROLLBACK")

@@ -22,8 +22,8 @@ from steps.undo_transaction.images import EventWriter
 from steps.undo_transaction.ordering import order
 from steps.undo_transaction.request import CONFLICTS_FILE, Cluster, Request
 from steps.undo_transaction.result import Result, Verdict, counted
-from steps.undo_transaction.scan import Scan
-from steps.undo_transaction.server import WRITER_LOCK, Server, remove_leftovers
+from steps.undo_transaction.scan import Scan, cannot_undo
+from steps.undo_transaction.server import INTERRUPTED, WRITER_LOCK, Server, is_permanent, remove_leftovers
 from steps.undo_transaction.source import Log, find_extent
 from steps.undo_transaction.staging import Staging
 from steps.undo_transaction.store import SIZE, Change, Store, chunks
@@ -76,9 +76,11 @@ class _Attempt:
                 self._store = stack.enter_context(closing(Store(Path(folder))))
                 try:
                     self._run()
-                except BaseException:
+                except BaseException as error:
                     with suppress(mysql.connector.Error):
                         self._clean_up()
+                    if isinstance(error, mysql.connector.Error) and error.errno in INTERRUPTED:
+                        raise Temporary(f"The primary interrupted the undo with error {error.errno}.") from None
                     raise
                 self._clean_up()
         except Refused as error:
@@ -108,7 +110,12 @@ class _Attempt:
             raise scan.problems[0]
         server.describe_format(position.format_description)
         self._writer = EventWriter(server.server_id, position.checksum_bytes)
-        self._plan()
+        try:
+            self._plan()
+        except mysql.connector.Error as error:
+            if is_permanent(error):
+                cannot_undo(f"the server cannot compare the logged rows with the live tables ({error})")
+            raise
         log("undo-planned", rows=result.planned, conflicts=result.conflicts, tables=len(result.tables))
         if result.conflicts and not request.skip_conflicts:
             problem = f"{counted(result.conflicts, 'row')} cannot be restored without overwriting later changes"

@@ -12,7 +12,7 @@ from typing import Any
 from steps.binlogs.sql.tokens import Name
 from steps.errors import Temporary
 from steps.log import log
-from steps.mysql.connection import NO_CLIENT_LIMITS, query
+from steps.mysql.connection import NO_CLIENT_LIMITS, query, refuses_statement
 from steps.mysql.gtid import GtidSet
 
 SCHEMA = "tiphys"
@@ -21,6 +21,8 @@ WORK_TABLE = re.compile(r"(undo_[0-9a-f]{12})(_\d+)?")
 WRITER_LOCK = "tiphys.undo"
 STATEMENT_BYTES = 1 << 20
 IDLE_SECONDS = 3600
+INTERRUPTED = frozenset({1836, 4031, 4094})
+"""Errors for read-only mode, an idle session and a change of the primary. They are worth a retry too."""
 
 _SESSION = (
     "sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', innodb_strict_mode = OFF,"
@@ -30,6 +32,11 @@ _SESSION = (
     f" completion_type = NO_CHAIN, lock_wait_timeout = 5, wait_timeout = {IDLE_SECONDS}"
     " /*!80030 , show_gipk_in_create_table_and_information_schema = ON */"
 )
+
+
+def is_permanent(error: Any) -> bool:
+    """Return whether a driver error would occur again in another attempt, and concerns only its statement."""
+    return refuses_statement(error) and error.errno not in INTERRUPTED
 
 
 def progress_table(workflow: str) -> Name:

@@ -17,7 +17,7 @@ from steps.undo_transaction.store import Change, Table
 
 ID = "`tiphys change`"
 """The key of a staging table: a change's ID for its old image, and the negative ID for its new image."""
-_BIGINT, _EXACT_BIT_LENGTHS = b"\x08", b"\1\0"
+_BIGINT, _EXACT_BIT_LENGTHS, _VECTOR_DIMENSIONS = b"\x08", b"\1\0", b"\x0d"
 
 
 class Staging:
@@ -38,6 +38,9 @@ class Staging:
         types = packed(self._count + 1) + table.layout.types[: self._count] + _BIGINT
         nullable = bitmap(range(self._count), self._count + 1)
         self._map = _EXACT_BIT_LENGTHS + names + types + packed(len(metadata)) + metadata + nullable
+        vectors = [int(column.type[len("vector(") : -1]) for column in definition.columns if column.kind == "vector"]
+        if dimensions := b"".join(map(packed, vectors)):  # The server requires this part of the optional metadata.
+            self._map += _VECTOR_DIMENSIONS + packed(len(dimensions)) + dimensions
         self._all = table.projection(range(self._count))
         self._keys = self._all
         unique = [part for index in definition.indexes if index.unique for part in index.parts]

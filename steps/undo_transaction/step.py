@@ -47,7 +47,7 @@ def undo_options(function: Function) -> Function:
             "--on-conflict",
             type=click.Choice(["refuse", "skip"]),
             default="refuse",
-            help="What to do if rows have changed again since. refuse: change nothing. skip: undo the other rows, "
+            help="Action if rows have changed again since. refuse: change nothing. skip: undo the other rows, "
             "and end as incomplete.",
         ),
         option(

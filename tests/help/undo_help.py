@@ -57,7 +57,8 @@ def start_undo(source, gtids, workflow, **options):
 
 
 def work_tables(server):
-    return sql(server, "SELECT table_name FROM information_schema.tables WHERE table_schema = 'tiphys'")
+    tables = sql(server, "SELECT table_name FROM information_schema.tables WHERE table_schema = 'tiphys'")
+    return [name for (name,) in tables if name.startswith("undo_")]
 
 
 def _main(arguments):

@@ -293,6 +293,13 @@ def test_rows_return_exactly_and_the_undo_can_be_undone(source, case):
     assert_undone_and_redone(source, *CASES[case], batch_rows=4 if case == "parent-replaced" else 2)
 
 
+@soak
+def test_vectors_return_exactly(source):
+    if sql(source.primary, "SELECT @@version LIKE '8.%'")[0][0]:
+        pytest.skip("VECTOR needs MySQL 9")
+    assert_undone_and_redone(source, *typed("VECTOR(300)", "STRING_TO_VECTOR('[0.1, -3e38]')", "X'0000803F'"))
+
+
 @pytest.mark.parametrize(
     "action, mistake",
     [

@@ -1,0 +1,164 @@
+"""Measures undo-transaction: its time against inserting the rows, its memory, its scaling, and its effect on clients.
+
+Usage: ``python bench/undo.py [--rows 200000] [--members 1]``. Prints one JSON line. It starts its own servers.
+
+The first round undoes a DELETE in a small database with a young archive. The second repeats that with ten times the
+other rows and ten times the archived pieces. The third undoes a DELETE and an UPDATE while four clients write.
+"""
+
+from __future__ import annotations
+
+import json
+import random
+import sys
+import tempfile
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import click
+import mysql.connector
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
+
+from backup_server import test_address, versity_bucket
+from binlog_help import Archived, sql
+from mysql_group import ROOT, Server, mysql_group
+from undo_help import start_undo
+
+from steps.binlogs.piece_file import PieceWriter
+from steps.binlogs.stream import follow
+from steps.mysql.connection import query, session
+from steps.mysql.gtid import GtidSet
+
+COLUMNS = (
+    "(id BIGINT PRIMARY KEY, customer INT NOT NULL, total DECIMAL(10, 2), placed DATETIME, note VARCHAR(100),"
+    " KEY (customer))"
+)
+ROWS_PER_INSERT = 5000
+PIECES = 30
+
+
+def server_cpu(server: Server) -> float:
+    assert server.process
+    fields = Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / 100
+
+
+def insert(cluster: Archived, table: str, ids: range) -> float:
+    """Insert rows with multi-row statements, and return the seconds. The statements are built beforehand."""
+    statements = [
+        f"INSERT INTO bench.{table} VALUES "
+        + ",".join(
+            f"({n},{n * 7919 % 50000},{n % 1000}.25,'2026-01-02 03:04:05','order {n} with a note of ordinary length')"
+            for n in ids[start : start + ROWS_PER_INSERT]
+        )
+        for start in range(0, len(ids), ROWS_PER_INSERT)
+    ]
+    with session(cluster.primary.address, 3306, ROOT, read_timeout=600) as connection:
+        started = time.monotonic()
+        for statement in statements:
+            connection.cmd_query(statement)
+        return time.monotonic() - started
+
+
+def age(cluster: Archived, pieces: int) -> None:
+    """Add pieces of one transaction each to the archive."""
+    cluster.catch_up()
+    last = cluster.archive.extent().last
+    cluster.commit(*(f"UPDATE bench.other SET customer = customer + 1 WHERE id = {n}" for n in range(pieces)))
+    with follow(cluster.primary.address, ROOT, last.known) as stream:
+        for _, transaction in zip(range(pieces), stream.reader.transactions(), strict=False):
+            writer = PieceWriter(cluster.archive, last, stream.reader.format_description, "bench", None)
+            writer.add(transaction, transaction.events)
+            last = writer.finish()
+
+
+def undo(cluster: Archived, gtids: GtidSet, rows: int) -> dict[str, Any]:
+    cluster.catch_up()
+    cpu = server_cpu(cluster.primary)
+    output, errors = start_undo(cluster, gtids, f"bench-{time.time()}", rows_per_second=0).communicate()
+    assert output, errors
+    result = json.loads(output)
+    assert (result.pop("verdict"), result.pop("rows")) == ("undone", rows), output
+    result["batches"] = len(GtidSet.parse(result.pop("undo_gtids")))
+    return {**result, "server_cpu_seconds": server_cpu(cluster.primary) - cpu}
+
+
+def delete_and_undo(cluster: Archived, rows: int) -> dict[str, Any]:
+    cluster.commit("DROP TABLE IF EXISTS bench.orders", f"CREATE TABLE bench.orders {COLUMNS}")
+    cpu = server_cpu(cluster.primary)
+    seconds = insert(cluster, "orders", range(rows))
+    cpu = server_cpu(cluster.primary) - cpu
+    checksum = sql(cluster.primary, "CHECKSUM TABLE bench.orders")
+    cluster.catch_up()
+    result = undo(cluster, cluster.commit("DELETE FROM bench.orders"), rows)
+    assert sql(cluster.primary, "CHECKSUM TABLE bench.orders") == checksum
+    return {**result, "insert_seconds": seconds, "insert_cpu_seconds": cpu, "ratio": result["seconds"] / seconds}
+
+
+def with_clients(cluster: Archived, rows: int) -> dict[str, Any]:
+    """Undo while clients lock the rows that the undo changes, and insert others into the same table."""
+    gtids = cluster.commit(
+        "DELETE FROM bench.orders WHERE id % 4 = 0", "UPDATE bench.orders SET total = -1 WHERE id % 4 = 1"
+    )
+    ended = threading.Event()
+
+    def write(number: int) -> tuple[list[float], int]:
+        rng, waits, errors = random.Random(number), list[float](), 0
+        with session(cluster.primary.address, 3306, ROOT) as connection:
+            while not ended.wait(0.02):
+                added = f"INSERT INTO bench.orders (id, customer) VALUES ({rows + 4 * len(waits) + number}, 1)"
+                # This statement waits for the row's lock, but changes nothing and so causes no conflict.
+                locking = f"UPDATE bench.orders SET note = note WHERE id = {rng.randrange(rows)}"
+                started = time.monotonic()
+                try:
+                    query(connection, rng.choice([added, locking]))
+                except mysql.connector.Error:
+                    errors += 1
+                waits.append(time.monotonic() - started)
+        return waits, errors
+
+    with ThreadPoolExecutor(4) as pool:
+        clients = [pool.submit(write, number) for number in range(4)]
+        try:
+            result = undo(cluster, gtids, len(range(0, rows, 4)) + len(range(1, rows, 4)))
+        finally:
+            ended.set()
+    waits = [wait for client in clients for wait in client.result()[0]]
+    errors = sum(client.result()[1] for client in clients)
+    return {**result, "client_writes": len(waits), "client_errors": errors, "longest_write_seconds": max(waits)}
+
+
+@click.command()
+@click.option("--rows", type=click.IntRange(1000), default=200_000, help="Rows that the mistake deletes.")
+@click.option("--members", type=click.IntRange(1, 3), default=1, help="Servers in the group.")
+def main(rows: int, members: int) -> None:
+    """Print the figures of the three rounds."""
+    addresses = [test_address(95, 11 + number) for number in range(members)]
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        mysql_group(Path(folder), addresses) as servers,
+        versity_bucket(Path(folder), test_address(95, 41)) as bucket,
+    ):
+        cluster = Archived(servers, bucket)
+        cluster.commit("CREATE SCHEMA bench", f"CREATE TABLE bench.other {COLUMNS}")
+        insert(cluster, "other", range(rows // 2))
+        age(cluster, PIECES)
+        small = delete_and_undo(cluster, rows)
+        insert(cluster, "other", range(rows // 2, 5 * rows))
+        age(cluster, 10 * PIECES)
+        large = delete_and_undo(cluster, rows)
+        rounds = {"small": small, "ten_times": large, "with_clients": with_clients(cluster, rows)}
+    rounded = {name: {key: round(value, 2) for key, value in each.items()} for name, each in rounds.items()}
+    print(
+        json.dumps(
+            {"rows": rows, "members": members, **rounded, "growth": round(large["seconds"] / small["seconds"], 2)}
+        )
+    )
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,156 @@
+"""undo-transaction with concurrent clients, kills and a failover."""
+
+import json
+import random
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import mysql.connector
+import pytest
+from binlog_help import Archived, sql
+from mysql_group import ROOT, THREE, mysql_group
+from recovery_help import recover_into
+from undo_help import run_undo, start_undo, work_tables
+from waiting import eventually
+
+from steps.mysql.connection import query, session
+from steps.mysql.gtid import GtidSet
+from steps.undo_transaction.server import Server
+
+pytestmark = pytest.mark.soak
+PARENTS = 600
+CHECKSUM = "CHECKSUM TABLE app.p, app.c"
+ORPHANS = "SELECT COUNT(*) FROM app.c LEFT JOIN app.p ON p.id = c.p WHERE p.id IS NULL"
+COUNT = "SELECT (SELECT COUNT(*) FROM app.p) + (SELECT COUNT(*) FROM app.c)"
+
+
+def delete_families(source):
+    """Fill two tables and empty them. Return their checksums before that, and the GTIDs of the mistake."""
+    source.commit(
+        "USE app",
+        "CREATE TABLE p (id INT PRIMARY KEY, v INT)",
+        "CREATE TABLE c (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id))",
+        f"INSERT INTO p VALUES {', '.join(f'({number}, 0)' for number in range(PARENTS))}",
+        "INSERT INTO c SELECT id, id FROM p",
+    )
+    return sql(source.primary, CHECKSUM), source.commit("DELETE FROM app.c", "DELETE FROM app.p")
+
+
+def restored(server):
+    return sql(server, COUNT)[0][0]
+
+
+def test_undo_that_is_killed_ten_times_applies_each_row_once_and_outputs_all_its_gtids(source):
+    checksums, gtids = delete_families(source)
+    rng = random.Random(1)
+    for _ in range(10):
+        done, executed = restored(source.primary), source.executed()
+        with start_undo(source, gtids, "killed", batch_rows=5, rows_per_second=200) as process:
+            if rng.random() < 0.3:  # Kill it while it plans.
+                eventually(lambda executed=executed: source.executed() != executed)
+            else:
+                eventually(lambda done=done: restored(source.primary) > done)
+            time.sleep(rng.uniform(0, 0.2))
+            process.kill()
+        assert sql(source.primary, ORPHANS) == [(0,)]
+    assert 0 < restored(source.primary) < 2 * PARENTS
+    result = run_undo(source, gtids, workflow="killed")
+    assert (result.verdict, result.rows, sql(source.primary, CHECKSUM)) == ("undone", 2 * PARENTS, checksums)
+    assert run_undo(source, result.undo_gtids).rows == 2 * PARENTS
+    assert restored(source.primary) == 0 and not work_tables(source.primary)
+
+
+@pytest.mark.parametrize("arrives", [True, False])
+def test_commit_in_doubt_is_resolved_from_the_log(source, monkeypatch, arrives):
+    checksums, gtids = delete_families(source)
+    run, lost = Server.run, []
+
+    def lose_first_commit(server, statement, parameters=()):
+        if statement == "COMMIT" and not lost:
+            lost.append(run(server, "COMMIT" if arrives else "ROLLBACK"))
+            raise mysql.connector.OperationalError(errno=2013)
+        return run(server, statement, parameters)
+
+    monkeypatch.setattr(Server, "run", lose_first_commit)
+    result = run_undo(source, gtids)
+    assert lost and (result.verdict, result.rows, sql(source.primary, CHECKSUM)) == ("undone", 2 * PARENTS, checksums)
+
+
+def test_undo_continues_on_the_new_primary_without_errant_gtids(archive_bucket, tmp_path):
+    addresses = [f"{address}0" for address in THREE]
+    with mysql_group(tmp_path, addresses) as servers:
+        source = Archived(servers, archive_bucket)
+        source.commit("CREATE SCHEMA app")
+        checksums, gtids = delete_families(source)
+        with start_undo(source, gtids, "failover", batch_rows=20, rows_per_second=200) as process:
+            eventually(lambda: restored(servers[0]) > 100)
+            servers[0].kill()
+            output, errors = process.communicate(timeout=240)
+        assert "undo-interrupted" in errors and output, errors
+        result = json.loads(output)
+        assert (result["verdict"], result["rows"]) == ("undone", 2 * PARENTS)
+        for server in servers[1:]:
+            eventually(lambda server=server: sql(server, CHECKSUM) == checksums and not work_tables(server))
+            assert len(GtidSet.parse(sql(server, "SELECT @@gtid_executed")[0][0]).parts) == 1
+
+
+@contextmanager
+def holding(source, statement):
+    with session(source.primary.address, 3306, ROOT) as client:
+        query(client, "BEGIN")
+        query(client, statement)
+        yield client
+        query(client, "COMMIT")
+
+
+@pytest.mark.parametrize("lock", ["id = 2", "id = 3"], ids=["row-lock", "gap-lock"])
+def test_undo_gives_way_to_a_client_that_holds_a_lock(source, lock):
+    source.commit("CREATE TABLE app.t (id INT PRIMARY KEY, v INT)", "INSERT INTO app.t VALUES (1, 0), (2, 0), (3, 0)")
+    gtids = source.commit("UPDATE app.t SET v = 1 WHERE id < 3", "DELETE FROM app.t WHERE id = 3")
+    with ThreadPoolExecutor(1) as pool:
+        with holding(source, f"SELECT * FROM app.t WHERE {lock} FOR UPDATE") as client:
+            running = pool.submit(run_undo, source, gtids)
+            eventually(lambda: running.done() or sql(source.primary, "SELECT v FROM app.t WHERE id = 1") == [(0,)])
+            query(client, "SELECT * FROM app.t WHERE id = 1 FOR UPDATE")
+            assert not running.done()
+        assert running.result().verdict == "undone"
+    assert sql(source.primary, "SELECT * FROM app.t") == [(1, 0), (2, 0), (3, 0)]
+
+
+def test_clients_that_write_to_restored_parents_see_no_error_and_lose_nothing(source):
+    _, gtids = delete_families(source)
+    ended = threading.Event()
+
+    def write(number):
+        rng, writes = random.Random(number), 0
+        with session(source.primary.address, 3306, ROOT) as client:
+            while not ended.wait(0.005):
+                update = f"UPDATE app.p SET v = v + 1 WHERE id = {rng.randrange(PARENTS)}"
+                writes += client.cmd_query(update)["affected_rows"]
+        return writes
+
+    with ThreadPoolExecutor(4) as pool:
+        clients = [pool.submit(write, number) for number in range(4)]
+        try:
+            result = run_undo(source, gtids, rows_per_second=400)
+        finally:
+            ended.set()
+        writes = sum(client.result() for client in clients)
+    assert (result.verdict, restored(source.primary)) == ("undone", 2 * PARENTS)
+    assert writes and sql(source.primary, "SELECT SUM(v) FROM app.p") == [(writes,)]
+
+
+def test_backup_taken_during_an_undo_can_be_recovered_to_the_present(source, copy):
+    checksums, gtids = delete_families(source)
+    backups = []
+
+    def back_up_once():
+        if not backups and restored(source.primary):
+            backups.append(source.back_up())
+        return ""
+
+    assert run_undo(source, gtids, should_stop=back_up_once).verdict == "undone"
+    recover_into(copy, source)
+    assert backups and sql(copy, CHECKSUM) == checksums and not work_tables(copy)

@@ -1,0 +1,132 @@
+"""After a random mistake, later writes and an undo, random tables equal a server on which the mistake never ran."""
+
+import random
+from contextlib import suppress
+from dataclasses import replace
+
+import mysql.connector
+import pytest
+from hypothesis import HealthCheck, Phase, given, seed, settings
+from mysql_group import ROOT
+from random_tables import numbered, quoted, table
+from undo_help import run_undo
+
+from steps.binlogs.sql.tokens import Name
+from steps.mysql.connection import query, session
+
+SESSION = "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', timestamp = 1700000000"
+COLLATIONS = "SELECT character_set_name, collation_name FROM information_schema.collations WHERE id <> 63 ORDER BY id"
+
+
+def random_tables(number, count, collations):
+    found = []
+
+    @seed(number)
+    @settings(max_examples=count, phases=[Phase.generate], suppress_health_check=list(HealthCheck))
+    @given(table(collations).filter(lambda each: each.rows))
+    def collect(each):
+        found.append(replace(each, name=numbered(each.name, len(found) + 1)))
+
+    collect()
+    return found
+
+
+class Subject:
+    """A random table with two more columns: `rid` identifies a row across key changes, and `note` is never a key."""
+
+    def __init__(self, definition):
+        self.table, self.name = definition, quoted(definition.name)
+        self.written = [column for column in definition.columns if not column.generated]
+        self.has_own_key = any(key.startswith(("PRIMARY", "UNIQUE")) for key in definition.keys)
+        if any(key.startswith("UNIQUE") and "(9)" in key for key in definition.keys) or not self.has_own_key:
+            self.table = replace(definition, keys=["PRIMARY KEY (rid)", *definition.keys])
+        self.table = replace(self.table, keys=["rid INT NOT NULL", "note INT", *self.table.keys])
+
+    def insert(self, rid, values):
+        names = ", ".join(quoted(column.name) for column in self.written)
+        return f"INSERT IGNORE INTO {self.name} (rid, {names}) VALUES ({rid}, {', '.join(values)})"
+
+    def mixed_row(self, rng):
+        return [rng.choice(self.table.rows)[at] for at in range(len(self.written))]
+
+    def mistake(self, rng, rid):
+        where, at = f"WHERE rid % {rng.randint(1, 3)} = 0 ORDER BY rid", rng.randrange(len(self.written))
+        return rng.choice(
+            [
+                f"DELETE FROM {self.name} {where}",
+                f"UPDATE IGNORE {self.name} SET {quoted(self.written[at].name)} = {self.mixed_row(rng)[at]} {where}",
+                f"UPDATE {self.name} SET note = {rid} {where}",
+                self.insert(rid, self.mixed_row(rng)),
+            ]
+        )
+
+    def read(self, connection):
+        return {row[0]: row for row in query(connection, self.table.select.replace("SELECT", "SELECT rid, note,", 1))}
+
+
+def attempt(connection, statement):
+    """Run a statement whose random values the server may reject."""
+    with suppress(mysql.connector.DatabaseError, mysql.connector.DataError):
+        query(connection, statement)
+
+
+@pytest.mark.parametrize(
+    "number, count", [(0, 8), *(pytest.param(number, 25, marks=pytest.mark.soak) for number in range(1, 21))]
+)
+def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy, number, count):
+    rng = random.Random(number)
+    with session(source.primary.address, 3306, ROOT) as live, session(copy.address, 3306, ROOT) as spared:
+        query(spared, "CREATE SCHEMA app")
+        for connection in (live, spared):
+            query(connection, SESSION)
+            query(connection, "USE app")
+        subjects = []
+        for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
+            with suppress(mysql.connector.Error):  # For example, MySQL 8.4 has no VECTOR.
+                for connection in (live, spared):
+                    query(connection, subject.table.create)
+                    for rid, row in enumerate(subject.table.rows):
+                        attempt(connection, subject.insert(rid, row))
+                subjects.append(subject)
+        before = [subject.read(live) for subject in subjects]
+
+        start = source.executed()
+        query(live, f"SET timestamp = 1700000100, binlog_transaction_compression = {number % 2}")
+        for rid in (100, 101, 102):
+            query(live, "BEGIN")
+            for subject in subjects:
+                attempt(live, subject.mistake(rng, rid))
+            query(live, "COMMIT")
+        gtids = source.executed() - start
+        after = [subject.read(live) for subject in subjects]
+
+        for connection in (live, spared):
+            query(connection, "SET timestamp = 1700000200")
+        touched = [set() for _ in subjects]
+        for subject, rows, rids in zip(subjects, after, touched, strict=True):
+            for rid in rng.sample(sorted(rows), min(len(rows), rng.randint(0, 2))):
+                write = rng.choice([f"UPDATE {subject.name} SET note = -1", f"DELETE FROM {subject.name}"])
+                rids.add(rid)
+                for connection in (live, spared):
+                    query(connection, f"{write} WHERE rid = {rid}")
+        latest = [subject.read(live) for subject in subjects]
+
+        result = run_undo(source, gtids, skip_conflicts=True, batch_rows=rng.choice([10, 1000]))
+
+        assert result.rows and not result.problem
+        assert result.verdict == ("incomplete" if result.conflicts else "undone")
+        for subject, old, new, rids, kept in zip(subjects, before, after, touched, latest, strict=True):
+            final, expected = subject.read(live), subject.read(spared)
+            changed = {rid for rid in old.keys() | new.keys() if old.get(rid) != new.get(rid)}
+            left = {rid for rid in final.keys() | expected.keys() if final.get(rid) != expected.get(rid)}
+            left |= changed & rids
+            name = str(Name("app", subject.table.name))
+            listed = sum(each.conflicts for each in result.tables if each.name == name)
+            assert left <= changed and all(final.get(rid) == kept.get(rid) for rid in left), subject.table.create
+            assert bool(listed) == bool(changed & rids) == any(table == name for table, _ in result.listed)
+            if subject.has_own_key:  # A conflict also keeps the row whose key it took, possibly as one change.
+                assert listed <= len(left) <= 2 * listed, subject.table.create
+            else:
+                assert {key for table, key in result.listed if table == name} == {f"rid={rid}" for rid in left}
+                assert left == changed & rids
+            assert query(live, f"CHECK TABLE {subject.name}")[-1][3] == "OK"
