@@ -23,7 +23,8 @@ def describe_table(server: Server, store: Store, staging: Staging) -> TableResul
         "SELECT TOTAL(new IS NULL), TOTAL(old IS NOT NULL AND new IS NOT NULL), TOTAL(old IS NULL)"
         f" FROM changes NOT INDEXED WHERE {mine} AND conflict IS NULL"
     ).fetchone()
-    result = TableResult(str(staging.table.name), *(int(count) for count in counts))
+    insert, update, delete = map(int, counts)
+    result = TableResult(str(staging.table.name), insert, update, delete)
     first = islice(store.changes(f"{mine} AND conflict IS NULL"), SAMPLES)
     result.samples = [_sample(server, store, staging, change) for change in first]
     return result

@@ -170,6 +170,9 @@ class Store:
     def finish(self) -> None:
         """Drop the rows that have no net change, and mark those that others have changed as conflicts."""
         self.db.create_function("same", 3, lambda number, old, new: self.tables[number].same(old, new))
+        for table in self.tables:
+            if not table.only_deletes:
+                self._join_exchanged(table)
         self.db.executescript(
             """
             DELETE FROM changes WHERE CASE WHEN old IS NULL OR new IS NULL THEN old IS new
@@ -177,6 +180,28 @@ class Store:
             UPDATE changes SET conflict = 'changed again by ' || touched WHERE touched IS NOT NULL;
             """
         )
+
+    def _join_exchanged(self, table: Table) -> None:
+        """Join two changes if one ends with the old row of the other, because that row needs no undo.
+
+        This happens after the undo of a cycle, which deletes and inserts rows and so hides their identity.
+        """
+        pairs = (
+            "FROM changes x CROSS JOIN changes y ON (y.tbl, y.key) = (x.tbl, x.old_key) AND y.id != x.id"
+            " WHERE y.new IS NOT NULL AND y.patch IS NULL AND same(x.tbl, x.old, y.new)"
+        )
+        self.db.execute(f"CREATE TABLE exchanged AS SELECT x.id {pairs} AND x.tbl = {table.number}")
+        self.db.execute("CREATE INDEX exchanged_ids ON exchanged (id)")
+        number = 0
+        while number := self.value("SELECT MIN(id) FROM exchanged WHERE id > ?", number):
+            if other := self.value(f"SELECT y.id {pairs} AND x.id = ?", number):
+                self.db.execute(
+                    "UPDATE changes SET (key, new, patch, touched) = (SELECT key, new, patch,"
+                    " IFNULL(changes.touched, x.touched) FROM changes x WHERE x.id = ?) WHERE id = ?",
+                    (number, other),
+                )
+                self.db.execute("DELETE FROM changes WHERE id = ?", (number,))
+        self.db.execute("DROP TABLE exchanged")
 
     def changes(self, condition: str) -> Iterator[Change]:
         return map(Change._make, self.db.execute(f"SELECT {COLUMNS} FROM changes NOT INDEXED WHERE {condition}"))

@@ -130,3 +130,59 @@ def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy,
                 assert {key for table, key in result.listed if table == name} == {f"rid={rid}" for rid in left}
                 assert left == changed & rids
             assert query(live, f"CHECK TABLE {subject.name}")[-1][3] == "OK"
+
+
+ORPHANS = (
+    "SELECT id FROM app.a WHERE up NOT IN (SELECT id FROM app.a) OR b NOT IN (SELECT id FROM app.b)"
+    " UNION ALL SELECT id FROM app.b WHERE a NOT IN (SELECT u FROM app.a WHERE u IS NOT NULL)"
+)
+
+
+def write_randomly(connection, rng, count):
+    for _ in range(count):
+        one, two, three = (rng.randint(1, 14) for _ in range(3))
+        name, column = rng.choice([("a", "id"), ("a", "u"), ("a", "up"), ("a", "b"), ("b", "id"), ("b", "a")])
+        statements = [
+            f"INSERT INTO a (id, u) VALUES ({one}, {two})",
+            f"INSERT INTO b (id, a) VALUES ({one}, {rng.choice([two, 'NULL'])})",
+            f"DELETE FROM {name} WHERE id = {one}",
+            *[f"UPDATE {name} SET {column} = {three} WHERE id = {one}"] * 3,
+        ]
+        with suppress(mysql.connector.Error):
+            query(connection, rng.choice(statements))
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("number", range(12))
+def test_foreign_keys_hold_after_every_batch_of_a_random_undo(source, number):
+    rng = random.Random(number)
+    with session(source.primary.address, 3306, ROOT) as live:
+        logged = query(live, "SHOW VARIABLES LIKE 'innodb_native_foreign_keys'")
+        action = "ON DELETE CASCADE ON UPDATE CASCADE" if logged and number % 4 < 2 else ""
+        source.commit(
+            "USE app",
+            "CREATE TABLE a (id INT PRIMARY KEY, u INT UNIQUE, up INT, b INT, FOREIGN KEY (up) REFERENCES a (id))",
+            f"CREATE TABLE b (id INT PRIMARY KEY, a INT, FOREIGN KEY (a) REFERENCES a (u) {action})",
+            "ALTER TABLE a ADD FOREIGN KEY (b) REFERENCES b (id)",
+        )
+        query(live, "USE app")
+
+        def rows():
+            return {*query(live, "TABLE a"), *query(live, "TABLE b")}
+
+        def check_batch():
+            assert not query(live, ORPHANS)
+            return ""
+
+        write_randomly(live, rng, 100)
+        before, start = rows(), source.executed()
+        write_randomly(live, rng, 120)
+        after, gtids = rows(), source.executed() - start
+        write_randomly(live, rng, 12 * (number % 2))
+        newer = rows() - after
+        options = {"skip_conflicts": True, "rows_per_second": 6, "should_stop": check_batch}
+        result = run_undo(source, gtids, **options)
+        assert not result.problem and newer <= rows() <= before | after | newer
+        if not number % 2:
+            assert (result.verdict, rows()) == ("undone", before)
+        assert run_undo(source, gtids, **options).rows == 0
