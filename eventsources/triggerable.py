@@ -23,7 +23,7 @@ from steps.prune_backups.retention import RetentionRules
 INTERNAL_LABEL = "tiphys.dev/internal"
 """Label (value "true") on WorkflowTemplates that external callers may not start."""
 
-MANUAL_ONLY = frozenset({"rebuild-member"})
+MANUAL_ONLY = frozenset({"rebuild-member", "undo-transaction"})
 """Runbooks that no event may start, because they destroy data. Unlike internal templates, they are listed for users."""
 
 TARGETS = ("cluster", "namespace", "backup")

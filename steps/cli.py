@@ -77,6 +77,8 @@ COMMANDS: dict[str, tuple[str, str]] = {
     ),
     "switch-primary": ("steps.switch_primary.step:switch_primary", "Make another member the primary."),
     "topology-undo": ("steps.set_topology.undo:topology_undo", "Switch back from multi-primary mode."),
+    "undo-preflight": ("steps.undo_transaction.step:undo_preflight", "Plan the undo of transactions."),
+    "undo-transaction": ("steps.undo_transaction.step:undo_transaction", "Reverse the row changes of transactions."),
     "upgrade-cluster": ("steps.upgrade_cluster.step:upgrade_cluster", "Upgrade servers and Routers, one at a time."),
     "verify-checks": ("steps.verify_backup.checks:verify_checks", "Compare restored data with its backup."),
     "verify-late-report": (

@@ -51,6 +51,7 @@ resources:
   - workflows/start-for-clusters.yaml
   - workflows/start-game-days.yaml
   - workflows/switch-primary.yaml
+  - workflows/undo-transaction.yaml
   - workflows/upgrade-cluster.yaml
   - workflows/verify-backup.yaml
   - workflows/weekly-game-day.yaml

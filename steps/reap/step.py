@@ -264,7 +264,7 @@ def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
 def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
     """Remove the ledger rows of finished runs, except rows marked to be kept, and return the number of runs cleared.
 
-    The ledger is dropped if it becomes empty.
+    The ledger is dropped if it becomes empty. The work tables of an ended undo-transaction are dropped too.
 
     Args:
         seconds: Time to wait for a primary, which is required to read the ledger.
@@ -274,9 +274,11 @@ def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
     """
     from steps.locks import cluster_lock
     from steps.undo import step as undo
+    from steps.undo_transaction.server import remove_leftovers
     from steps.workload import ledger_table
 
     def runs_with_rows(connection: Any) -> list[str] | None:
+        remove_leftovers(connection)
         return ledger_table.runs(connection) if ledger_table.exists(connection) else None
 
     runs = undo.on_primary(kube, cluster, runs_with_rows, seconds)

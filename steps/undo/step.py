@@ -109,7 +109,7 @@ def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds:
     """Remove the ledger rows of `runs`, drop the ledger if it is empty, and return the runs that had rows.
 
     A cluster that is not writable is skipped, because the rows are harmless and `reap` retries later. If the members
-    disagree about the rows, they are kept as evidence.
+    disagree about the rows, they are kept as evidence. The work tables of an ended undo-transaction are dropped too.
 
     Args:
         seconds: Time to wait for a primary, which the drill may have just killed.
@@ -118,11 +118,13 @@ def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds:
         Unreachable: The API server does not respond.
     """
     from steps.mysql.connection import root_credentials
+    from steps.undo_transaction.server import remove_leftovers
     from steps.workload.verification import clear_unless_diverged
 
     name = str(cluster["metadata"]["name"])
 
     def clear(primary: Any) -> list[str]:
+        remove_leftovers(primary)
         return clear_unless_diverged(kube, name, root_credentials(kube, cluster), primary, runs)
 
     cleared = on_primary(kube, cluster, clear, seconds) or []

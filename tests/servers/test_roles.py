@@ -38,6 +38,7 @@ ACCOUNTS_BY_MODULE = {
     "alerts/dispatch_failure.py": ["tiphys-alerts"],
     "alerts/incidents.py": ["tiphys-alerts", RUNBOOKS],
     "alerts/new_primary.py": [RUNBOOKS],
+    "undo_transaction/step.py": [RUNBOOKS],
     "archive_binlogs/step.py": ["tiphys-binlogs"],
     "schedule_binlogs/step.py": [SCHEDULES],
     "schedule_binlogs/runs.py": [SCHEDULES],
