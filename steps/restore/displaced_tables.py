@@ -44,7 +44,8 @@ class Move(NamedTuple):
 
     Attributes:
         kind: schema, event, trigger, key, place-holder (for a view that other views may use), view, function,
-            procedure, library, grant (on a routine or library), table, check, or rows (see `old_rows`).
+            procedure, library, grant (on a routine or library), table, check, rows (see `old_rows`), or child-key and
+            lost-key (see `swap_children`).
         name: The object's name. For a key or check, a JSON list of table and name. For a grant, a JSON list of routine
             type, routine name, user and host. For a schema, the schema that receives its old tables.
         away: SQL that moves or drops the object. Empty for tables, which are all renamed in one statement.
@@ -77,23 +78,25 @@ _ROLLBACK_ORDER = ("library", "function", "procedure", "grant", "key", "place-ho
 """The order in which objects are recreated after the tables. Events are last because they start running at once."""
 
 
-def displaced_schema_name(schema: str, restore_id: str, taken: Collection[str] = ()) -> str:
+def displaced_schema_name(schema: str, restore_id: str, taken: Collection[str] = (), word: str = "before") -> str:
     """Return the name of the schema that receives the old tables of `schema`.
 
     A long name is truncated, and a number is added if the name is in `taken`.
     """
     for number in itertools.count():
-        end = f"{number or ''}__before_{restore_id[:8]}"
+        end = f"{number or ''}__{word}_{restore_id[:8]}"
         if (name := schema[: MAX_NAME_LENGTH - len(end)] + end) not in taken:
             return name
     raise AssertionError("unreachable: itertools.count() is infinite")
 
 
-def plan_moves(connection: Any, scope: Scope, there: ExistingObjects, restore_id: str) -> list[Move]:
+def plan_moves(
+    connection: Any, scope: Scope, there: ExistingObjects, restore_id: str, keep_children: bool = False
+) -> list[Move]:
     """Return the objects that a restore would replace, with the SQL to remove and recreate each. Nothing is changed.
 
     Raises:
-        Refused: A table that is not replaced has a foreign key to a table that is.
+        Refused: A table that is not replaced has a foreign key to a table that is, and `keep_children` is false.
     """
     moved = {(s, t) for s, t in there.tables if s in scope.schemas or (s, t) in scope.tables}
     whole = sorted(scope.schemas & there.schemas)
@@ -102,7 +105,7 @@ def plan_moves(connection: Any, scope: Scope, there: ExistingObjects, restore_id
     sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'VIEW'"
     views = sorted(moved & {(str(s), str(t)) for s, t in query(connection, sql)})
     tables = sorted(moved - set(views))
-    keys = _foreign_keys(connection, set(tables))
+    keys = _foreign_keys(connection, set(tables), keep_children)
     header = _header(connection)
     moves: list[Move] = []
     for schema in sorted({*whole, *(schema for schema, _ in moved)}):
@@ -124,7 +127,7 @@ def plan_moves(connection: Any, scope: Scope, there: ExistingObjects, restore_id
     return moves
 
 
-def _foreign_keys(connection: Any, moved: set[tuple[str, str]]) -> list[Move]:
+def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: bool = False) -> list[Move]:
     """Return the foreign keys from moved tables to unmoved tables. Raise Refused for keys in the reverse direction."""
     rows = query(
         connection,
@@ -132,7 +135,7 @@ def _foreign_keys(connection: Any, moved: set[tuple[str, str]]) -> list[Move]:
         " FROM information_schema.referential_constraints",
     )
     referencing = sorted(f"{s}.{t}" for s, t, _, s2, t2 in rows if (s2, t2) in moved and (s, t) not in moved)
-    if referencing:
+    if referencing and not keep_children:
         raise Refused(
             f"Foreign keys of {', '.join(dict.fromkeys(referencing))} refer to tables that would be replaced. They "
             "would keep referring to the old tables. Nothing was changed. Replace the referencing tables too "

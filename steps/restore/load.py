@@ -29,7 +29,7 @@ from steps.restore.load_tables import count_rows as count_rows  # noqa: PLC0414 
 from steps.restore.load_tables import join_names, load_tables, refuse_incomplete
 from steps.restore.missing import MissingObjects, describe_missing, read_missing
 from steps.restore.old_rows import describe_old_rows
-from steps.restore.replace import discard, replace_tables
+from steps.restore.replace import Hooks, discard, replace_tables
 from steps.restore.rows import Target
 from steps.restore.settings import prepare_cluster
 
@@ -105,6 +105,8 @@ def restore_from(
     workflow: str = "",
     accept_missing: bool = False,
     keep_events_disabled: bool = False,
+    plan: RestorePlan | None = None,
+    hooks: Hooks | None = None,
 ) -> RestoreOutputs:
     """Restore a dump into the group whose primary is `target`.
 
@@ -120,6 +122,7 @@ def restore_from(
         workflow: Name of the calling workflow. Empty for a manual run.
         accept_missing: Replace existing objects even if the server rejects some of the restored ones.
         keep_events_disabled: Create scheduled events with the status DISABLED.
+        plan: The objects to restore, instead of those that `only` and `tables` select.
 
     Raises:
         Refused: The restore would overwrite data, or the cluster cannot load the dump. Nothing was changed.
@@ -127,7 +130,7 @@ def restore_from(
         Temporary: S3 or the server is unavailable. Calling this again resumes the restore.
     """
     started = time.monotonic()
-    plan = read_plan(source, only, tables)
+    plan = plan or read_plan(source, only, tables)
     plan, disabled = with_disabled_events(plan) if keep_events_disabled else (plan, [])
     row_counts = [table.rows for table in plan.tables]
     log(
@@ -148,12 +151,14 @@ def restore_from(
                 "Another restore is running on this cluster. Wait for it to finish, then run this restore again."
             )
         prepare_cluster(target, plan, accept_missing=accept_missing)
-        state = _begin(connection, target, plan, options)
+        state = _begin(connection, target, plan, options, keep_children=bool(hooks))
         if state.phase != "done":
             if state.phase in restore_state.REPLACE_PHASES:
-                replace_tables(connection, source, target, plan, state, parallel, accept_missing)
+                replace_tables(connection, source, target, plan, state, parallel, accept_missing, hooks)
             else:
                 _run_or_roll_back(connection, source, target, plan, state, options)
+                if hooks:
+                    hooks.check(state, MissingObjects(connection, state))
             if state.gtids == "wanted":
                 taken = load_gtids.take_over(target, plan.instance.gtid_executed)
                 restore_state.save_value(connection, state, "gtids", taken)
@@ -262,7 +267,7 @@ def _refuse_other_schemas(existing: ExistingObjects) -> None:
         )
 
 
-def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreOptions) -> Restore:
+def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreOptions, keep_children: bool) -> Restore:
     """Return the state of a matching restore that can be resumed, or record a new restore."""
     existing = read_existing_objects(connection)
     restores = restore_state.read_restores(connection)
@@ -297,7 +302,7 @@ def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreO
         options.invisible_key,
         accounts,
         gtids=("wanted" if options.take_gtids else "not-asked") if new else "not-new",
-        aside=displaced_tables.plan_moves(connection, plan.scope, existing, restore_id),
+        aside=displaced_tables.plan_moves(connection, plan.scope, existing, restore_id, keep_children),
         restore_id=restore_id,
         staged=options.replace and not options.must_be_empty and bool(plan.schemas),
     )

@@ -43,8 +43,8 @@ def describe_old_rows(aside: DisplacedTables) -> str:
 def _compare(connection: Any, old: Name, new: Name) -> tuple[str, str]:
     import mysql.connector
 
-    old_columns, key, integers = _columns(connection, old)
-    new_columns, new_key, _ = _columns(connection, new)
+    old_columns, key, integers = read_columns(connection, old)
+    new_columns, new_key, _ = read_columns(connection, new)
     if not old_columns:
         return "", ""
     if not new_columns:
@@ -62,13 +62,18 @@ def _compare(connection: Any, old: Name, new: Name) -> tuple[str, str]:
     return f"{_rows(count)} {reason}" if count else "", f"SELECT * FROM {qualified(old)}"
 
 
+def comparison_sql(old: Name, new: Name, key: list[str], common: list[str]) -> tuple[str, str, str]:
+    """Return a FROM clause for the old rows, and the conditions that the new table lacks a row and that it is equal."""
+    joined = f"FROM {qualified(old)} o LEFT JOIN {qualified(new)} n USING ({', '.join(key)})"
+    # Bytes are compared, because a collation can ignore a change of case.
+    same = " AND ".join(f"CAST(o.{column} AS BINARY) <=> CAST(n.{column} AS BINARY)" for column in common)
+    return joined, f"n.{key[0]} IS NULL", same
+
+
 def _compare_by_key(
     connection: Any, old: Name, new: Name, key: list[str], common: list[str], integers: set[str]
 ) -> tuple[str, str]:
-    joined = f"FROM {qualified(old)} o LEFT JOIN {qualified(new)} n USING ({', '.join(key)})"
-    absent = f"n.{key[0]} IS NULL"
-    # Bytes are compared, because a collation can ignore a change of case.
-    same = " AND ".join(f"CAST(o.{column} AS BINARY) <=> CAST(n.{column} AS BINARY)" for column in common)
+    joined, absent, same = comparison_sql(old, new, key, common)
     # Other key values may be confidential, so only integers are shown.
     shown = f"IF({absent}, o.{key[0]}, NULL)" if len(key) == 1 and key[0] in integers else "NULL"
     only, changed, first, last = query(
@@ -83,7 +88,7 @@ def _compare_by_key(
     return ", ".join(parts), f"SELECT o.* {joined} WHERE NOT ({same})"
 
 
-def _columns(connection: Any, table: Name) -> tuple[list[str], list[str], set[str]]:
+def read_columns(connection: Any, table: Name) -> tuple[list[str], list[str], set[str]]:
     """Return a table's quoted column names: all columns, primary key columns and integer columns."""
     rows = query(
         connection,
@@ -97,25 +102,34 @@ def _columns(connection: Any, table: Name) -> tuple[list[str], list[str], set[st
 
 def log_orphans(connection: Any, outward: Mapping[Name, Sequence[ForeignKey]]) -> None:
     """Warn about restored rows whose parent rows, in tables that were not replaced, no longer exist."""
-    import mysql.connector
-
     for table, keys in outward.items():
         for key in keys:
-            pairs = zip(key.columns, key.parent_columns, strict=True)
-            matches = " AND ".join(f"p.{quoted(parent)} = c.{quoted(child)}" for child, parent in pairs)
-            filled = " AND ".join(f"c.{quoted(column)} IS NOT NULL" for column in key.columns)
-            orphans = (
-                f"FROM {qualified(table)} c WHERE {filled}"
-                f" AND NOT EXISTS (SELECT 1 FROM {qualified(key.parent)} p WHERE {matches})"
-            )
-            try:
-                rows: object = query(connection, f"SELECT COUNT(*) {orphans}")[0][0]
-            except mysql.connector.Error as error:
-                if not refuses_statement(error):
-                    raise
-                rows = f"unknown ({error})"
-            if rows:
-                log("rows-without-parent", table=".".join(table), key=key.name, rows=rows, query=f"SELECT * {orphans}")
+            count_orphans(connection, table, key)
+
+
+def count_orphans(connection: Any, table: Name, key: ForeignKey) -> tuple[int | str, str]:
+    """Log and return the number of rows that violate a foreign key, and a query for them.
+
+    If the server cannot count them, the first value is a text with the reason.
+    """
+    import mysql.connector
+
+    pairs = zip(key.columns, key.parent_columns, strict=True)
+    matches = " AND ".join(f"p.{quoted(parent)} = c.{quoted(child)}" for child, parent in pairs)
+    filled = " AND ".join(f"c.{quoted(column)} IS NOT NULL" for column in key.columns)
+    orphans = (
+        f"FROM {qualified(table)} c WHERE {filled}"
+        f" AND NOT EXISTS (SELECT 1 FROM {qualified(key.parent)} p WHERE {matches})"
+    )
+    try:
+        rows: int | str = int(query(connection, f"SELECT COUNT(*) {orphans}")[0][0])
+    except mysql.connector.Error as error:
+        if not refuses_statement(error):
+            raise
+        rows = f"unknown ({error})"
+    if rows:
+        log("rows-without-parent", table=".".join(table), key=key.name, rows=rows, query=f"SELECT * {orphans}")
+    return rows, f"SELECT * {orphans}"
 
 
 def _rows(count: int) -> str:

@@ -178,7 +178,7 @@ def _replay(
     started = time.monotonic()
     withheld, differing = replay_around_conflicts(connection, target, plan, state, script, accept_missing)
     lost = {f"change of account {user} ({gtid})" for gtid, users in withheld.items() for user in users}
-    state.missing = sorted({*state.missing, *lost})
+    state.missing = sorted({*state.missing, *(() if plan.only else lost)})
     state.save(connection)
     if withheld:
         log("account-changes-skipped", gtids=str(GtidSet.of(withheld)), missing=state.missing)

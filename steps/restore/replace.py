@@ -7,6 +7,8 @@ have written to the new tables.
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any
 
 from steps.dumps import restore_state
@@ -33,8 +35,31 @@ from steps.restore.swap_constraints import planned_constraints
 from steps.restore.swap_triggers import Trigger
 
 
+@dataclass(frozen=True)
+class Hooks:
+    """The additions of `recover-table` to a restore.
+
+    With hooks, the swap keeps the foreign keys that other tables have to the replaced ones, and the caller compares
+    the old tables.
+
+    Attributes:
+        check: Called when all tables are loaded and none is in use yet. It raises StepError to reject them.
+        lock: Called before a run first changes a live table.
+    """
+
+    check: Callable[[Restore, MissingObjects], None] = lambda _state, _missing: None
+    lock: Callable[[], None] = lambda: None
+
+
 def replace_tables(
-    connection: Any, source: Source, target: Target, plan: RestorePlan, state: Restore, parallel: int, accept: bool
+    connection: Any,
+    source: Source,
+    target: Target,
+    plan: RestorePlan,
+    state: Restore,
+    parallel: int,
+    accept: bool,
+    hooks: Hooks | None = None,
 ) -> None:
     """Run the remaining phases of a staged restore, except for entering the phase ``done``.
 
@@ -54,7 +79,9 @@ def replace_tables(
     try:
         if state.phase in STAGING_PHASES:
             Swap(connection, state, plan, swap_triggers.read_triggers(plan)).check_names(connection)
-            _stage(connection, source, target, plan, state, missing, parallel, accept)
+            _stage(connection, source, target, plan, state, missing, parallel, accept, hooks)
+        if hooks:
+            hooks.lock()
         refused = read_missing(connection, state.id)
         plan = without_missing_tables(plan, refused)
         labels = {item.name for item in refused if item.kind == "trigger"}
@@ -62,9 +89,11 @@ def replace_tables(
         if state.phase == SWAP:
             if not query(connection, "SELECT @@group_replication_single_primary_mode")[0][0]:
                 log("swap-in-multi-primary-mode", members=target.others)
-            with_short_locks(target, names.schemas, Swap(connection, state, plan, triggers).run)
+            with_short_locks(target, names.schemas, Swap(connection, state, plan, triggers, bool(hooks)).run)
             restore_state.enter_phase(connection, state, SWAPPED)
         _finish(connection, target, plan, state, triggers, missing)
+        if not hooks:
+            _compare(connection, target, plan, state)
     except Temporary:
         raise
     except StepError as error:
@@ -88,6 +117,7 @@ def _stage(
     missing: MissingObjects,
     parallel: int,
     accept: bool,
+    hooks: Hooks | None,
 ) -> None:
     names = TemporaryNames(state)
     staged = load_tables(connection, source, target, staged_plan(plan, names), state, missing, parallel, STAGING_PHASES)
@@ -98,6 +128,8 @@ def _stage(
         with target.session() as worker:
             swap_programs.rehearse_programs(worker, plan, staged, names, missing)
         refuse_incomplete(connection, state)
+    if hooks:
+        hooks.check(state, missing)
     seconds = next(restore.seconds for restore in restore_state.read_restores(connection) if restore.id == state.id)
     outlast_snapshots(target, staged.tables, seconds)
     pending, _ = restore_state.swap_markers(state)
@@ -126,6 +158,10 @@ def _finish(
     grant_privileges(target, plan, state.accounts or [], missing)
     with_short_locks(target, names.schemas, lambda worker: create_events(worker, plan, missing))
     with_short_locks(target, names.schemas, lambda worker: _drop_temporary_objects(worker, state))
+
+
+def _compare(connection: Any, target: Target, plan: RestorePlan, state: Restore) -> None:
+    aside = displaced_tables.read_displaced(connection, state)
     with target.session(ALTER_TIMEOUT_SECONDS) as worker:
         results = old_rows.compare_old_tables(worker, aside)
         old_rows.log_orphans(worker, planned_constraints(plan)[1])

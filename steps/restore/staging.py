@@ -128,7 +128,11 @@ def staged_plan(plan: RestorePlan, names: TemporaryNames) -> RestorePlan:
 
     Foreign keys to other tables are left out until the swap: they would restrict changes to live parent rows.
     """
-    staging_schemas = names.schemas
+    return relocated_plan(plan, names.schemas)
+
+
+def relocated_plan(plan: RestorePlan, staging_schemas: Mapping[str, str]) -> RestorePlan:
+    """Like `staged_plan`, with the name of each schema's counterpart given by `staging_schemas`."""
     loaded = {live_name(table) for table in plan.tables}
     whole = {schema.name: staging_schemas[schema.name] for schema in plan.schemas if not schema.partial}
     views = {(s.name, view.name.removeprefix(f"{s.name}.")) for s in plan.schemas for view in s.views}
@@ -145,20 +149,22 @@ def staged_plan(plan: RestorePlan, names: TemporaryNames) -> RestorePlan:
             )
             for view in schema.views
         )
-        tables = (_staged_table(table, names, loaded) for table in schema.tables)
+        tables = (_staged_table(table, staging_schemas, loaded) for table in schema.tables)
         return SchemaPlan(staging, {"sql": f"{created};"}, tuple(tables), tuple(staged_views), schema.partial)
 
     return replace(plan, schemas=tuple(map(stage, plan.schemas)))
 
 
-def _staged_table(table: TablePlan, names: TemporaryNames, loaded: Collection[Name]) -> StagedTable:
+def _staged_table(table: TablePlan, schemas: Mapping[str, str], loaded: Collection[Name]) -> StagedTable:
     def redirect(found: re.Match[str]) -> str:
         key = _foreign_key(table.meta.schema, found)
-        return f",\n  {replace(key, parent=names.staged(key.parent))}" if key.parent in loaded else ""
+        if key.parent not in loaded:
+            return ""
+        return f",\n  {replace(key, parent=(schemas[key.parent[0]], key.parent[1]))}"
 
     definition = create_table(table.ddl) or ""
     ddl = table.ddl.replace(definition, _FOREIGN_KEY.sub(redirect, definition))
-    meta = replace(table.meta, schema=names.schemas[table.meta.schema])
+    meta = replace(table.meta, schema=schemas[table.meta.schema])
     return StagedTable(meta, ddl, "", table.shape, table.chunks, table.rows, table.meta.schema)
 
 

@@ -124,7 +124,7 @@ def restore(
     is_alone = LoneServer(kube, cluster, bucket).is_alone if may_clone else never_alone
     if recovery_target:
         if backup == "latest":
-            backup = begun_backup(_primary(kube, cluster)) or backup
+            backup = begun_backup(find_primary(kube, cluster)) or backup
         plan = find_plan(bucket, backup, from_cluster or cluster, namespace, recovery_target, kube, cluster)
         work = partial(
             recover,
@@ -137,8 +137,8 @@ def restore(
             keep_events_disabled=keep_events_disabled,
         )
         with fail_on_sigterm(), read_lease(bucket, plan.backup.name, workflow):
-            outputs = replaced(_on_primary(kube, cluster, work, is_alone), left_out=plan.backup.selection)
-        clean_up_servers(kube, cluster, _primary(kube, cluster))
+            outputs = replaced(on_primary(kube, cluster, work, is_alone), left_out=plan.backup.selection)
+        clean_up_servers(kube, cluster, find_primary(kube, cluster))
     else:
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
@@ -160,15 +160,15 @@ def restore(
         )
         # Only Tiphys backups are pruned, so other dumps need no lease and their folders are not written to.
         with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():
-            outputs = _on_primary(kube, cluster, work, is_alone, foreign=not found.ours)
+            outputs = on_primary(kube, cluster, work, is_alone, foreign=not found.ours)
         outputs = replaced(outputs, left_out=found.left_out)
     if create and outputs.members_online < grow_to:
         started = time.monotonic()
-        online = grow(kube, cluster, _primary(kube, cluster), grow_to, outputs.seconds)
+        online = grow(kube, cluster, find_primary(kube, cluster), grow_to, outputs.seconds)
         applied = round(outputs.seconds_applied + time.monotonic() - started, 3)
         outputs = replaced(outputs, members_online=online, seconds_applied=applied)
     if may_clone:
-        share_partial_revokes(_primary(kube, cluster))
+        share_partial_revokes(find_primary(kube, cluster))
     if outputs.verdict == "incomplete" and not accept_missing:
         raise Incomplete(
             f"{cluster} is restored, but these objects are missing or differ from the source: "
@@ -179,7 +179,8 @@ def restore(
     return outputs
 
 
-def _primary(kube: Kube, cluster: str) -> Target:
+def find_primary(kube: Kube, cluster: str) -> Target:
+    """Wait for a primary that accepts writes, and return it as the target of a restore."""
     credentials = root_credentials(kube, kube.cluster(cluster))
     primary = wait_for_primary(kube, cluster, credentials)
     members = read_topology(kube, cluster, credentials=credentials).members
@@ -187,12 +188,12 @@ def _primary(kube: Kube, cluster: str) -> Target:
     return Target(primary, credentials, others=others)
 
 
-def _on_primary(
+def on_primary(
     kube: Kube, cluster: str, work: Callable[[Target], RestoreOutputs], is_alone: IsAlone, *, foreign: bool = False
 ) -> RestoreOutputs:
     """Run `work` on the primary, retry it after a failover, and wait until all members have applied its changes."""
     for attempts_left in reversed(range(ATTEMPTS)):
-        target = replaced(_primary(kube, cluster), is_alone=is_alone)
+        target = replaced(find_primary(kube, cluster), is_alone=is_alone)
         try:
             outputs = work(target)
             with target.session() as connection:

@@ -22,7 +22,7 @@ from steps.dumps.scope import ExistingObjects
 from steps.errors import Refused, StepError
 from steps.log import log
 from steps.mysql.connection import query, quoted
-from steps.restore import displaced_tables, swap_constraints, swap_triggers
+from steps.restore import displaced_tables, swap_children, swap_constraints, swap_triggers
 from steps.restore.short_locks import TryAgain, lock_tables
 from steps.restore.staging import ForeignKey, Name, TemporaryNames, create_schema_statement, live_name, qualified
 from steps.restore.swap_catalog import CHECK, FOREIGN_KEY, TRIGGER, Attached, Catalog, read_catalog
@@ -37,9 +37,18 @@ class Swap:
         state_connection: A separate session for the state tables, which the locking session cannot use.
         plan: The staged tables, with their live names.
         triggers: The triggers of those tables.
+        keep_children: Point the foreign keys of other tables at the new tables, instead of refusing such keys.
     """
 
-    def __init__(self, state_connection: Any, restore: Restore, plan: RestorePlan, triggers: list[Trigger]) -> None:
+    def __init__(
+        self,
+        state_connection: Any,
+        restore: Restore,
+        plan: RestorePlan,
+        triggers: list[Trigger],
+        keep_children: bool = False,
+    ) -> None:
+        self._keep_children = keep_children
         self._state, self._restore, self._plan, self._triggers = state_connection, restore, plan, triggers
         self._names = TemporaryNames(restore)
         self._new = {live_name(table) for table in plan.tables}
@@ -84,10 +93,14 @@ class Swap:
     def _old_schemas(self) -> dict[str, str]:
         return displaced_tables.read_displaced(self._state, self._restore).schemas
 
+    def _child_keys(self) -> list[displaced_tables.Move]:
+        return displaced_tables.read_displaced(self._state, self._restore).of(swap_children.KEPT, swap_children.LOST)
+
     def _read(self, connection: Any) -> Catalog:
         staging = self._names.schemas
         parents = {key.parent[0] for keys in self._outward.values() for key in keys}
-        return read_catalog(connection, {SCHEMA, *staging, *staging.values(), *self._old_schemas().values(), *parents})
+        related = parents | {move.schema for move in self._child_keys()}
+        return read_catalog(connection, {SCHEMA, *staging, *staging.values(), *self._old_schemas().values(), *related})
 
     def _is_temporary(self, table: Name) -> bool:
         return table[1].startswith(self._names.prefix)
@@ -107,10 +120,15 @@ class Swap:
     def _record_old_objects(self, connection: Any, catalog: Catalog) -> None:
         """Save the current definitions of the objects to be replaced, because they may have changed during the load."""
         existing = ExistingObjects(catalog.schemas, frozenset(filter(self._is_old, catalog.tables | catalog.views)))
-        moves = displaced_tables.plan_moves(connection, self._restore.scope, existing, self._restore.id)
-        dropped_checks = displaced_tables.read_displaced(self._state, self._restore).of("check")
+        moves = displaced_tables.plan_moves(
+            connection, self._restore.scope, existing, self._restore.id, self._keep_children
+        )
+        if self._keep_children:
+            keys = swap_children.read_child_keys(connection, existing.tables)
+            moves += [key.move(swap_children.KEPT) for key in keys if not self._is_temporary(key.child)]
+        recorded = displaced_tables.read_displaced(self._state, self._restore).of("check", swap_children.LOST)
         own = [move for move in moves if not (move.kind == "trigger" and move.name.startswith(self._names.prefix))]
-        displaced_tables.save_moves(self._state, self._restore, [*own, *dropped_checks])
+        displaced_tables.save_moves(self._state, self._restore, [*own, *recorded])
 
     def _create_schemas(self, connection: Any) -> None:
         existing = self._read(connection).schemas
@@ -131,6 +149,7 @@ class Swap:
         parents = {key.parent for keys in self._outward.values() for key in keys}
         parents |= {item.parent for item in catalog.references if item.child in own}
         children = {item.child for item in catalog.references if item.parent in own or item.parent in self._new}
+        children |= set(map(swap_children.child_of, self._child_keys())) & catalog.tables
         # A parent table outside the catalog may not exist. LOCK TABLES implicitly takes a weaker lock on it.
         return sorted(own | children | parents & catalog.tables | self._new & catalog.views)
 
@@ -205,8 +224,8 @@ class Swap:
             for move in aside.of("table")
         }
         old = {*final, *final.values()}
-        # Old rows must not restrict changes to live parent rows.
-        for key in sorted(item for item in catalog.references if item.child in old and item.parent not in old):
+        # Old rows must not restrict live rows. The keys of live children have followed the rename, and are added again.
+        for key in sorted(item for item in catalog.references if (item.child in old) != (item.parent in old)):
             query(connection, f"ALTER TABLE {qualified(key.child)} DROP FOREIGN KEY {quoted(key.name)}")
         for trigger in sorted(item for item in catalog.attached if item.kind == TRIGGER and item.table in final):
             query(connection, f"DROP TRIGGER {qualified((trigger.table[0], trigger.name))}")
@@ -214,6 +233,7 @@ class Swap:
 
     def _finish_new_tables(self, connection: Any) -> None:
         catalog = self._read(connection)
+        swap_children.add_missing(connection, self._child_keys(), catalog)
         for trigger in swap_triggers.waiting_triggers(self._triggers, self._names, catalog.attached):
             # Triggers with another collation need ALTER DATABASE first, which is not allowed under LOCK TABLES.
             if has_collation(connection, trigger.table[0], trigger.database):

@@ -101,7 +101,11 @@ def carry_over_counter(connection: Any, old: Name, new: Name) -> None:
     Raises:
         Refused: The old table has generated values that the new column cannot hold.
     """
-    counter = _counter(connection, old)
+    raise_counter(connection, old, new, _counter(connection, old))
+
+
+def raise_counter(connection: Any, old: Name, new: Name, counter: int) -> None:
+    """Like `carry_over_counter`, with a given next value. `old` is used only in the error message."""
     if counter == 1 or counter <= _counter(connection, new):
         return
     columns = query(

@@ -43,8 +43,7 @@ class ScratchRecovery:
         """
         started = time.monotonic()
         plan = self._plan(gtids)
-        self._reopen()
-        outputs = recover(self._scratch, plan, accept_missing=True)  # The report lists the objects that differ.
+        outputs = self.replay(plan, accept_missing=True)  # The report lists the objects that differ.
         incomplete = "" if outputs.verdict == "complete" else outputs.missing_objects or "see the log of verify-replay"
         self.result = ReplayResult(
             transactions=len(plan.gtids),
@@ -53,6 +52,11 @@ class ScratchRecovery:
             seconds=round(self.result.seconds + time.monotonic() - started, 3),
             incomplete=incomplete or self.result.incomplete,
         )
+
+    def replay(self, plan: RecoveryPlan, *, accept_missing: bool = False) -> RestoreOutputs:
+        """Apply the transactions of a plan that the scratch cluster lacks."""
+        self._reopen()
+        return recover(self._scratch, plan, accept_missing=accept_missing)
 
     def _plan(self, gtids: GtidSet | None) -> RecoveryPlan:
         keyring = Keyring.read(os.environ)

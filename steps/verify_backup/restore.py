@@ -5,11 +5,20 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+from steps.binlogs.recovery_state import read_recovery
 from steps.declare import artifact, input_file, option, outputs_folder, parameter, step
+from steps.dumps.metadata import RestorePlan
+from steps.dumps.source import Source
 from steps.errors import BadParameters, Refused, StepError, Temporary
+from steps.kube import client
+from steps.kube.client import Kube
 from steps.log import log
+from steps.mysql.connection import root_credentials
 from steps.parameters import NAMESPACE_NAME
-from steps.restore.step import restore
+from steps.restore.load import restore_from
+from steps.restore.rows import Target
+from steps.restore.step import find_primary, restore
+from steps.restore.stranded_servers import wait_for_servers
 from steps.verify_backup.record import (
     ORDER,
     RESTORATION,
@@ -19,6 +28,7 @@ from steps.verify_backup.record import (
     load_record,
     now,
 )
+from steps.verify_backup.scratch_cluster import start_scratch
 
 
 @dataclass(frozen=True)
@@ -36,7 +46,7 @@ def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
     request = load_record(VerificationRequest, order)
     started, rows, failure, refused = now(), 0, "", False
     try:
-        rows = run_restore_step(request, namespace)
+        rows = provide_server(client.connect(namespace), request)
     except Temporary:
         raise  # An outage of S3 or the server is not the backup's fault. A retry resumes the restore.
     except StepError as error:
@@ -45,6 +55,40 @@ def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
     path = outputs_folder() / RESTORATION
     path.write_bytes(dump_record(RestoreResult(started, now(), rows, failure, refused)))
     return VerifyRestoreOutputs(not failure, request.binlogs and not failure, path)
+
+
+def provide_server(
+    kube: Kube, order: VerificationRequest, workflow: str = "", part: tuple[Source, RestorePlan] | None = None
+) -> int:
+    """Provide a scratch cluster that holds the backup, and return the number of rows loaded. A retry resumes.
+
+    Args:
+        workflow: The run that owns the cluster, or an empty string if an earlier step has started it.
+        part: The tables to load, if the others are not needed.
+    """
+    if workflow:
+        found = kube.find("innodbclusters", order.scratch)
+        if found and (found.get("status") or {}).get("createTime"):
+            # A server that restarted during a replay does not become ONLINE without help.
+            wait_for_servers(kube, order.scratch, root_credentials(kube, found))
+        start_scratch(kube, order, workflow)
+    if part is None:
+        return run_restore_step(order, kube.namespace)
+    return load_part(find_primary(kube, order.scratch), *part, order.backup, order.run)
+
+
+def load_part(scratch: Target, source: Source, plan: RestorePlan, backup: str, run: str) -> int:
+    """Load some tables of a backup and return the number of rows, or 0 if a replay has already begun on them."""
+    with scratch.session() as connection:
+        if read_recovery(connection):
+            return 0
+    loaded = restore_from(source, scratch, name=backup, only=[], plan=plan, workflow=run)
+    if loaded.missing_objects:
+        raise StepError(
+            f"The scratch server rejected part of {backup}: {loaded.missing_objects}. The log has the reasons. Set "
+            "`backup` to a different backup."
+        )
+    return loaded.rows
 
 
 def run_restore_step(order: VerificationRequest, namespace: str) -> int:

@@ -69,7 +69,14 @@ class VerifyScratchOutputs:
 def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchOutputs:
     """Create the scratch cluster and wait until its servers are ONLINE."""
     request = load_record(VerificationRequest, order)
-    kube = client.connect(namespace)
+    times = start_scratch(client.connect(namespace), request, workflow)
+    path = outputs_folder() / SCRATCH
+    path.write_bytes(dump_record(times))
+    return VerifyScratchOutputs(path)
+
+
+def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> ScratchTimes:
+    """Create the scratch cluster unless it exists, wait until its servers are ONLINE, and stop their events."""
     cluster = create_or_resume(kube, request, workflow)
     requested = str(cluster["metadata"]["annotations"][REQUESTED])
     credentials = root_credentials(kube, cluster)
@@ -86,10 +93,8 @@ def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchO
     for member in snapshot.topology.members:
         with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
             stop_events(connection)
-    path = outputs_folder() / SCRATCH
-    path.write_bytes(dump_record(ScratchTimes(request.scratch, requested, now(), version, request.servers)))
     log("scratch-cluster-ready", cluster=request.scratch, version=version)
-    return VerifyScratchOutputs(path)
+    return ScratchTimes(request.scratch, requested, now(), version, request.servers)
 
 
 def stop_events(connection: Any) -> None:
@@ -177,7 +182,9 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
             )
         log("scratch-cluster-found", cluster=name)
         return found
-    journal.add(kube, name, ClusterLock(workflow, NAME, now()))
+    # A workflow has one entry. If another runbook has written it, that runbook's cleanup removes the scratch cluster.
+    if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
+        journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
     source = kube.find("innodbclusters", order.cluster)
     stored = (

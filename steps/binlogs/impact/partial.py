@@ -1,0 +1,66 @@
+"""Finds the tables that a recovery of only some tables depends on."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection
+from dataclasses import replace
+
+from steps.binlogs.events import Event
+from steps.binlogs.impact.catalog import Catalog, Table
+from steps.binlogs.row_images import CASCADES_LOGGED, flags_of
+from steps.binlogs.rows import ROW_EVENTS, TableMap
+from steps.binlogs.sql.definition import ForeignKey
+from steps.binlogs.sql.tokens import Name
+from steps.dumps.metadata import RestorePlan, SchemaPlan
+from steps.dumps.server_schema import SYSTEM_SCHEMAS
+
+
+def narrowed(dump: RestorePlan, only: Collection[Name]) -> RestorePlan:
+    """Return the plan that loads only these tables, or the whole dump if there are none.
+
+    All schemas are created, because a table that is created later gets its schema's character set.
+    """
+
+    def part(schema: SchemaPlan) -> SchemaPlan:
+        tables = tuple(table for table in schema.tables if Name(schema.name, table.meta.table) in only)
+        return replace(schema, tables=tables, views=(), partial=True)
+
+    return replace(dump, whole=False, users="", schemas=tuple(map(part, dump.schemas))) if only else dump
+
+
+class Dependencies:
+    """Collects the foreign keys that the loaded tables have at any time during a replay with `only`."""
+
+    def __init__(self, catalog: Catalog) -> None:
+        self._catalog = catalog
+        self._keys: dict[Table, set[ForeignKey]] = defaultdict(set)
+        self._unlogged_updates = False
+        self.note_keys()
+
+    def note_keys(self) -> None:
+        """Record the current foreign keys. Call this after each statement."""
+        for table in self._catalog.copy.values() if self._catalog.only else ():
+            self._keys[table].update(table.copy.foreign.values() if table.copy else ())
+
+    def note_rows(self, event: Event, layout: TableMap) -> None:
+        """Record whether a row event is an update whose cascades are not in the binary log."""
+        if self._catalog.only and ROW_EVENTS[event.type] == "update" and layout.schema not in SYSTEM_SCHEMAS:
+            self._unlogged_updates |= not flags_of(event) & CASCADES_LOGGED
+
+    def lacking(self) -> set[Name]:
+        """Return the tables that must be added to `only`. The added tables may need further ones.
+
+        These are the tables that a loaded table is derived from, and the parents of a table with a conflict. An
+        unlogged update can also cascade through a parent whose own keys are unknown, without any conflict.
+        """
+        if not self._catalog.only:
+            return set()
+        origins = {origin for origin in self._catalog.hints.needed if isinstance(origin, Name)}
+        parents = {
+            key.parent
+            for table, keys in self._keys.items()
+            for key in keys
+            if table.cause or (key.on_update and self._unlogged_updates)
+        }
+        return (origins | parents) - self._catalog.only

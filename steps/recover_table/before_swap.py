@@ -1,0 +1,79 @@
+"""Prepares what the live cluster has forgotten about a dropped table: its used IDs and the keys of its children."""
+
+from __future__ import annotations
+
+import os
+
+from steps.binlogs.impact.counters import highest_ids
+from steps.binlogs.plan import RecoveryPlan
+from steps.dumps.encryption import Keyring
+from steps.dumps.metadata import RestorePlan
+from steps.dumps.restore_state import Restore
+from steps.errors import Refused
+from steps.mysql.connection import query
+from steps.recover_table.plan import folds_case
+from steps.recover_table.request import Request
+from steps.restore import swap_children
+from steps.restore.displaced_tables import read_displaced, save_moves
+from steps.restore.missing import MissingObjects
+from steps.restore.rows import Target
+from steps.restore.staging import TemporaryNames
+from steps.restore.swap_catalog import FOREIGN_KEY, Attached, read_catalog
+from steps.restore.swap_constraints import raise_counter
+
+_COUNTER_TYPE = (
+    "SELECT column_type FROM information_schema.columns"
+    " WHERE table_schema = %s AND table_name = %s AND extra LIKE '%auto_increment%'"
+)
+
+
+def raise_counters(live: Target, state: Restore, request: Request, plan: RecoveryPlan, backup: RestorePlan) -> None:
+    """Make the staged tables continue after all IDs in the archive, including those after the recovery target."""
+    names = TemporaryNames(state)
+    with live.session() as connection:
+        signed = {
+            table: "unsigned" not in str(column_type)
+            for table in request.tables
+            for (column_type,) in query(connection, _COUNTER_TYPE, names.staged(table))
+        }
+        if signed:
+            for table, value in highest_ids(plan, Keyring.read(os.environ), backup, signed, folds_case(backup)).items():
+                raise_counter(connection, table, names.staged(table), value + 1)
+
+
+def prepare_child_keys(live: Target, state: Restore, request: Request, missing: MissingObjects) -> None:
+    """Check that the keys of live children fit the staged tables, and record the lost keys for the swap to add.
+
+    A key is lost if it existed at the recovery target, and neither it nor its parent exists now.
+
+    Raises:
+        Refused: An existing key does not fit.
+    """
+    names = TemporaryNames(state)
+    with live.session() as connection:
+        existing = swap_children.read_child_keys(connection, request.tables)
+        for item in existing:
+            if problem := swap_children.rehearse(connection, item, names):
+                raise Refused(
+                    f"The foreign key {item} does not fit the recovered table: {problem}. Add its table to `tables`, "
+                    "or recover without replace."
+                )
+        catalog = read_catalog(connection, {*names.schemas, *(item.child[0] for item in request.child_keys)})
+        used = {item.identity for item in catalog.attached}
+        linked = {(child, key.parent, tuple(map(str.lower, key.columns))) for child, key in existing}
+        lost = []
+        for item in request.child_keys:
+            child, key = item
+            if (
+                key.parent in catalog.tables
+                or child not in catalog.tables
+                or (child, key.parent, key.columns) in linked
+            ):
+                continue
+            taken = Attached(child, FOREIGN_KEY, key.name).identity in used
+            if problem := "another key has its name" if taken else swap_children.rehearse(connection, item, names):
+                missing.add(FOREIGN_KEY, str(item), problem)
+            else:
+                lost.append(item.move(swap_children.LOST))
+        others = [move for move in read_displaced(connection, state).moves if move.kind != swap_children.LOST]
+        save_moves(connection, state, [*others, *lost])

@@ -1,0 +1,99 @@
+"""Removes what a table recovery created temporarily. The exit handler does that, or `reap` after a Terminate."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+from steps.declare import step, target_options
+from steps.dumps import restore_state
+from steps.dumps.metadata import read_plan
+from steps.dumps.scope import read_existing_objects
+from steps.errors import Temporary
+from steps.kube import client
+from steps.kube.client import Kube
+from steps.locks import cluster_lock, journal
+from steps.log import log
+from steps.mysql.connection import query, quoted, root_credentials
+from steps.options import workflow as workflow_option
+from steps.recover_table.request import NAME as NAME
+from steps.recover_table.transfer import TemporaryDump
+from steps.restore.load import LOCK_SECONDS, restore_from
+from steps.restore.replace import Hooks, discard
+from steps.restore.rows import Target
+from steps.restore.step import wait_for_primary
+from steps.s3.bucket import Bucket
+from steps.verify_backup import scratch_cluster
+
+REAP_SECONDS = 60.0
+"""Timeout for each wait during `reap`, which has other work and tries again in its next run."""
+
+
+@step("recover-remove")
+@target_options
+@workflow_option
+def recover_remove(namespace: str, cluster: str, workflow: str) -> None:
+    """Remove this run's scratch cluster, temporary dump and unfinished copies, and release its cluster lock."""
+    kube = client.connect(namespace)
+    if journal.find(kube, workflow) or kube.find("innodbclusters", scratch_cluster.scratch_name(cluster, workflow)):
+        clean_up(kube, cluster, workflow)
+        cluster_lock.release(kube, cluster, workflow)
+
+
+def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_cluster.REMOVE_SECONDS) -> None:
+    """Clean up after a run. The scratch cluster is removed even if the live cluster or the bucket is unavailable."""
+    try:
+        with closing(Bucket.from_environment()) as bucket:
+            dump = TemporaryDump(bucket, kube.namespace, workflow)
+            # Nothing is written to the live cluster before the dump is complete.
+            if dump.is_complete() and (resource := kube.find("innodbclusters", cluster)):
+                credentials = root_credentials(kube, resource)
+                settle(Target(wait_for_primary(kube, cluster, credentials, seconds), credentials), dump)
+            dump.delete()
+    finally:
+        scratch_cluster.remove(kube, scratch_cluster.scratch_name(cluster, workflow), workflow, seconds)
+
+
+def settle(live: Target, dump: TemporaryDump) -> None:
+    """Drop the copies that a run did not finish. If it has already swapped the tables, finish the swap instead."""
+    with live.session() as connection:
+
+        def unfinished() -> list[restore_state.Restore]:
+            return [
+                state
+                for state in restore_state.read_restores(connection)
+                if state.workflow.startswith(f"{dump.workflow}/") and state.phase not in restore_state.ENDED_PHASES
+            ]
+
+        if unfinished() and not query(connection, "SELECT GET_LOCK(%s, %s)", [restore_state.LOCK, LOCK_SECONDS])[0][0]:
+            raise Temporary("A restore is still running on the cluster. The cleanup is repeated later.")
+        swapped = []
+        for state in unfinished():
+            with restore_state.local_infile(connection, state):
+                pass  # Leaving the block disables local_infile if a killed load left it enabled.
+            if restore_state.is_swapped(state, read_existing_objects(connection)):
+                swapped.append(state)
+                continue
+            if state.phase in restore_state.REPLACE_PHASES:
+                discard(connection, live, state)
+            else:
+                for schema in sorted({schema for schema, _ in state.scope.tables}):
+                    query(connection, f"DROP SCHEMA IF EXISTS {quoted(schema)}")
+                    log("change-undone", what=f"dropped the unfinished schema {schema}")
+            restore_state.enter_phase(connection, state, restore_state.ROLLED_BACK)
+        query(connection, "DO RELEASE_LOCK(%s)", [restore_state.LOCK])
+    for state in swapped:
+        plan = read_plan(dump.source, tables=sorted(state.scope.tables))
+        restore_from(
+            dump.source,
+            live,
+            name=state.backup,
+            only=[],
+            replace=True,
+            workflow=state.workflow,
+            plan=plan,
+            hooks=Hooks(),
+        )
+        log(
+            "warning-given",
+            message=f"{dump.workflow} was interrupted after it replaced {state.scope}. The swap is now finished.",
+        )

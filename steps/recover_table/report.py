@@ -1,0 +1,127 @@
+"""The plan and the summary of a table recovery. They contain names and counts, but never row values."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+from steps.dumps.metadata import RestorePlan, TablePlan
+from steps.dumps.restore_state import read_restores
+from steps.dumps.scope import read_existing_objects
+from steps.mysql.connection import query, quoted, refuses_statement
+from steps.recover_table.request import Request
+from steps.restore import old_rows, swap_children
+from steps.restore.displaced_tables import read_displaced
+from steps.restore.load_tables import join_names
+from steps.restore.staging import Name, live_name, qualified
+from steps.restore.swap_constraints import planned_constraints
+
+MAX_TABLES = 20
+"""Number of tables that a plan or a summary describes in detail."""
+
+
+def describe_plan(request: Request, load: RestorePlan, transactions: int, live: Collection[Name], replace: bool) -> str:
+    """Return the plan. `load` is the part of the backup to load, and `live` has the tables that exist now."""
+    rows = sum(table.rows or 0 for table in load.tables)
+    lines = [
+        f"recover {join_names(list(map(str, request.tables)))} as of {request.point}",
+        f"load {_count(len(load.tables), 'table')} with {_count(rows, 'row')} from {request.backup}",
+        f"on a scratch server, replay their changes from {_count(transactions, 'transaction')}",
+    ]
+    if request.needed:
+        lines.append(f"the replay also needs {join_names(list(map(str, request.needed)))}")
+    if not replace:
+        lines.append(f"copy the tables to {', '.join(request.side_schemas.values())}; no live table is changed")
+    for table in request.tables[:MAX_TABLES] if replace else ():
+        if table in live:
+            lines.append(f"replace {table}; later changes remain only in the old table, which is kept")
+        else:
+            lines.append(f"create {table}, which does not exist now, with its triggers and foreign keys")
+    return "\n  ".join(lines)
+
+
+def describe_side_schemas(connection: Any, request: Request, plan: RestorePlan) -> str:
+    """Return the summary of a recovery without replace, with the SQL to compare, merge and drop the tables."""
+    live = read_existing_objects(connection).tables
+    lines = [f"recovered {_count(len(plan.tables), 'table')} as of {request.point}; no live table was changed"]
+    for table in plan.tables[:MAX_TABLES]:
+        name = live_name(table)
+        side = request.side_schemas[name[0]], name[1]
+        lines.append(f"{'.'.join(side)}: {_count(table.rows or 0, 'row')}, checksums verified")
+        if name not in live:
+            lines.append(f"{table.name} does not exist; replace=true restores it with its triggers and foreign keys")
+            continue
+        lines.append(f"compare: TABLE {qualified(side)} EXCEPT TABLE {qualified(name)};")
+        if key := ", ".join(map(quoted, table.meta.key)):
+            columns = ", ".join(map(quoted, table.meta.columns))
+            lines.append(
+                f"merge missing rows: INSERT INTO {qualified(name)} ({columns}) SELECT {columns} FROM {qualified(side)}"
+                f" WHERE ({key}) NOT IN (SELECT {key} FROM {qualified(name)});"
+            )
+    lines += _more(plan)
+    lines.append(f"drop when done: {_drop_sql(request.side_schemas.values())}")
+    return "\n  ".join(lines)
+
+
+def describe_swap(connection: Any, request: Request, plan: RestorePlan, workflow: str) -> tuple[str, list[str]]:
+    """Compare the replaced tables and check the foreign keys. Return the summary and the violated keys."""
+    state = next(item for item in read_restores(connection) if item.workflow == request.label(workflow))
+    aside = read_displaced(connection, state)
+    replaced = {(move.schema, move.name) for move in aside.of("table")}
+    lines = [f"recovered {_count(len(plan.tables), 'table')} as of {request.point}"]
+    for table in plan.tables[:MAX_TABLES]:
+        name = live_name(table)
+        action = "replaced" if name in replaced else "created"
+        lines.append(f"{table.name}: {action} with {_count(table.rows or 0, 'row')}, checksums verified")
+        if name in replaced:
+            lines += _differences(connection, (aside.schemas[name[0]], name[1]), table)
+    lines += _more(plan)
+    keys = [swap_children.ChildKey(child, key) for child, own in planned_constraints(plan)[1].items() for key in own]
+    violated = []
+    for item in keys + swap_children.read_child_keys(connection, request.tables):
+        rows, sql = old_rows.count_orphans(connection, *item)
+        if rows:
+            count = _count(rows, "row") if isinstance(rows, int) else "an unknown number of rows"
+            violated.append(f"foreign key {item} has {count} without a parent")
+            lines += [f"{violated[-1]}: {sql};"] * (len(violated) <= MAX_TABLES)
+    if aside.schemas:
+        lines.append(f"drop the old tables when done: {_drop_sql(aside.schemas.values())}")
+    return "\n  ".join(lines), violated
+
+
+def _differences(connection: Any, old: Name, table: TablePlan) -> list[str]:
+    import mysql.connector
+
+    new, title = live_name(table), f"old table {'.'.join(old)}"
+    old_columns, key, _ = old_rows.read_columns(connection, old)
+    new_columns, new_key, _ = old_rows.read_columns(connection, new)
+    if not key or set(key) != set(new_key):
+        return [f"{title}: not compared, because the tables have no common primary key"]
+    joined, absent, same = old_rows.comparison_sql(old, new, key, [each for each in old_columns if each in new_columns])
+    try:
+        counts = query(connection, f"SELECT COUNT(*), SUM({absent}), SUM(NOT ({absent} OR {same})) {joined}")[0]
+    except mysql.connector.Error as error:
+        if not refuses_statement(error):
+            raise
+        return [f"{title}: not compared (error {error.errno})"]
+    total, only, changed = (int(count or 0) for count in counts)
+    back = max(0, (table.rows or 0) - (total - only))
+    lines = [f"{title}: lacks {_count(back, 'recovered row')}, has {only:,} more, and {changed:,} with other values"]
+    if unshared := sorted(set(old_columns) ^ set(new_columns)):
+        lines.append(f"columns in only one of them, not compared: {join_names(unshared)}")
+    if only or changed:
+        lines.append(f"list those rows: SELECT o.* {joined} WHERE NOT ({same});")
+    return lines
+
+
+def _more(plan: RestorePlan) -> list[str]:
+    more = len(plan.tables) - MAX_TABLES
+    return [f"and {_count(more, 'more table')}"] if more > 0 else []
+
+
+def _drop_sql(schemas: Collection[str]) -> str:
+    return " ".join(f"DROP SCHEMA {quoted(schema)};" for schema in schemas)
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -1,0 +1,80 @@
+"""The result of the preflight. It fixes the tables and transactions, so an approval and a retry get the same ones."""
+
+from __future__ import annotations
+
+import base64
+import json
+import zlib
+from dataclasses import astuple, dataclass, replace
+
+from steps.binlogs.plan import RecoveryPlan
+from steps.binlogs.sql.tokens import Name
+from steps.errors import BadParameters
+from steps.mysql.gtid import GtidSet
+from steps.parameters import Text
+from steps.restore.displaced_tables import displaced_schema_name
+from steps.restore.staging import ForeignKey
+from steps.restore.swap_children import ChildKey
+
+NAME = "recover-table"
+MAX_CHARACTERS = 100_000
+"""Limit for an encoded request. Linux limits one argument of a command to 128 KiB."""
+ENCODED = Text("the output request of recover-preflight", "A-Za-z0-9_=-", MAX_CHARACTERS)
+
+
+@dataclass(frozen=True)
+class Request:
+    """A planned recovery.
+
+    Attributes:
+        id: Random ID, which distinguishes runs that have the same workflow name.
+        gtids: The transactions to replay.
+        point: The point in time, in words.
+        tables: The tables to recover, with their names at that point.
+        needed: Further tables that only the scratch server needs.
+        child_keys: The foreign keys that other tables had to `tables` at that point.
+    """
+
+    id: str
+    backup: str
+    gtids: str
+    point: str
+    tables: tuple[Name, ...]
+    needed: tuple[Name, ...] = ()
+    child_keys: tuple[ChildKey, ...] = ()
+
+    @property
+    def side_schemas(self) -> dict[str, str]:
+        """The schema that receives the tables of each live schema if nothing is replaced."""
+        names: dict[str, str] = {}
+        for schema in sorted({table.schema for table in self.tables}):
+            names[schema] = displaced_schema_name(schema, self.id, names.values(), "recovered")
+        return names
+
+    def label(self, workflow: str) -> str:
+        """Return the value that identifies this run in the table ``tiphys.restores``."""
+        return f"{workflow}/{self.id}"
+
+    def applied_to(self, plan: RecoveryPlan) -> RecoveryPlan:
+        """Limit a plan to the requested tables and transactions. The archive may have grown since the preflight."""
+        return replace(plan, gtids=GtidSet.parse(self.gtids), only=frozenset({*self.tables, *self.needed}))
+
+    def encode(self) -> str:
+        text = base64.urlsafe_b64encode(zlib.compress(json.dumps(astuple(self)).encode())).decode()
+        if len(text) > MAX_CHARACTERS:
+            raise BadParameters(f"tables matches {len(self.tables)} tables, which is too many. Use several runs.")
+        return text
+
+    @classmethod
+    def decode(cls, text: str) -> Request:
+        try:
+            id, backup, gtids, point, tables, needed, keys = json.loads(zlib.decompress(base64.urlsafe_b64decode(text)))
+            child_keys = tuple(
+                ChildKey(Name(*child), ForeignKey(name, tuple(columns), Name(*parent), tuple(referenced), actions))
+                for child, (name, columns, parent, referenced, actions) in keys
+            )
+            return cls(
+                id, backup, gtids, point, *(tuple(map(Name._make, each)) for each in (tables, needed)), child_keys
+            )
+        except (ValueError, TypeError, zlib.error) as error:
+            raise BadParameters("request is not valid. Pass the output request of recover-preflight.") from error

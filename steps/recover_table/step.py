@@ -1,0 +1,291 @@
+"""The steps of recover-table: a read-only preflight that makes the plan, and the recovery that follows it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass
+
+import click
+
+from steps.backup.step import PATTERNS
+from steps.binlogs.impact.checks import TransactionRefused
+from steps.binlogs.impact.partial import narrowed
+from steps.binlogs.plan import RecoveryPlan, RecoveryTarget
+from steps.declare import option, parameter, step, target_options
+from steps.dumps.layout import backup_prefix
+from steps.dumps.leases import read_lease
+from steps.dumps.metadata import read_plan
+from steps.dumps.name_pattern import split_patterns
+from steps.dumps.restore_state import read_restores
+from steps.dumps.scope import read_existing_objects
+from steps.dumps.source import S3Source
+from steps.errors import BadParameters, Incomplete, Refused, StepError
+from steps.kube import client
+from steps.kube.client import Kube
+from steps.kube.declared import with_declared
+from steps.locks import cluster_lock, journal, multi_primary
+from steps.locks.hold import hold_lock, lock_refusals
+from steps.log import log
+from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
+from steps.options import dry_run as dry_run_option
+from steps.options import workflow as workflow_option
+from steps.parameters import OBJECT_NAME
+from steps.polling import poll
+from steps.recover_table import report
+from steps.recover_table.plan import plan_tables
+from steps.recover_table.request import ENCODED, NAME, Request
+from steps.recover_table.transfer import TemporaryDump, Transfer
+from steps.restore.indexes import ALTER_TIMEOUT_SECONDS
+from steps.restore.load import RestoreOutputs
+from steps.restore.recovery_target import find_plan, parse_target, recovery_options
+from steps.restore.rows import Target
+from steps.restore.step import find_primary, on_primary
+from steps.restore.unlogged import never_alone
+from steps.s3.bucket import Bucket
+from steps.termination import fail_on_sigterm
+from steps.verify_backup.record import VerificationRequest, now
+from steps.verify_backup.recovery import ScratchRecovery
+from steps.verify_backup.restore import provide_server
+from steps.verify_backup.scratch_cluster import scratch_name
+
+LOCK_WAIT_SECONDS = 1800.0
+"""How long the loaded tables wait for another runbook to release the cluster lock."""
+
+replace_option = option(
+    "--replace",
+    type=click.BOOL,
+    default=False,
+    help="Swap the recovered tables in, instead of copying them to a side schema. The old tables are kept in schemas "
+    "named SCHEMA__before_ID. Cannot be set through a webhook.",
+)
+
+
+@dataclass(frozen=True)
+class RecoverPreflightOutputs:
+    go: bool = parameter("Whether the recovery continues. False for a dry run.")
+    needs_approval: bool = parameter("Whether the run replaces tables of a production cluster.")
+    request: str = parameter("The tables and transactions to recover, encoded for the next step.")
+    plan: str = parameter("What the run loads, replays and changes.", is_global=True)
+
+
+@dataclass(frozen=True)
+class RecoverTableOutputs:
+    verdict: str = parameter(
+        "Result of the recovery: complete, or incomplete if an object is missing or a foreign key is violated.",
+        is_global=True,
+    )
+    schema: str = parameter(
+        "Schemas with the recovered tables, separated by commas. With replace, the schemas with the old tables.",
+        is_global=True,
+    )
+    summary: str = parameter("Row counts, differences, and the SQL to compare, merge and drop.", is_global=True)
+
+
+@step("recover-preflight")
+@target_options
+@workflow_option
+@option(
+    "--tables",
+    required=True,
+    type=PATTERNS,
+    help="Tables to recover (schema.table) with their names at the target, separated by commas; * and ? are "
+    "wildcards. Put names that contain a dot in backticks.",
+)
+@recovery_options
+@option(
+    "--backup",
+    type=OBJECT_NAME,
+    default="latest",
+    help="Name of the backup to start from, or latest for the newest one before the target.",
+)
+@replace_option
+@dry_run_option
+def recover_preflight(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    tables: str,
+    until: str | None,
+    until_gtid: str | None,
+    before_gtid: str | None,
+    skip_gtid: str | None,
+    backup: str,
+    replace: bool,
+    dry_run: bool,
+) -> RecoverPreflightOutputs:
+    """Check that the tables can be recovered, and show the plan. A dry run ends after this step."""
+    target = _parse_target(until, until_gtid, before_gtid, skip_gtid)
+    if not (patterns := split_patterns(tables)):
+        raise BadParameters("tables is empty. Name the tables to recover, such as shop.orders.")
+    kube = client.connect(namespace)
+    # An unreadable declaration could hide that the cluster needs approval.
+    resource = with_declared(kube, kube.cluster(cluster), strict=replace)
+    if (replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, workflow)):
+        raise Refused.because(reasons)
+    with find_primary(kube, cluster).session() as connection:
+        live = read_existing_objects(connection).tables
+    with closing(Bucket.from_environment(connections=16)) as bucket:
+        recovery = _find_plan(kube, bucket, cluster, backup, target)
+        dump = read_plan(S3Source(bucket, backup_prefix(recovery.backup.name)))
+        request = plan_tables(recovery, dump, patterns)
+    load = narrowed(dump, request.applied_to(recovery).only)
+    plan = report.describe_plan(request, load, len(recovery.gtids), live, replace)
+    log("plan-made", plan=plan, dry_run=dry_run)
+    production = (resource["metadata"].get("labels") or {}).get(ENVIRONMENT_LABEL) == "production"
+    return RecoverPreflightOutputs(not dry_run, production and replace and not dry_run, request.encode(), plan)
+
+
+@step(NAME)
+@target_options
+@workflow_option
+@recovery_options
+@replace_option
+@option("--request", required=True, type=ENCODED, help="Output request of recover-preflight.")
+def recover_table(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    until: str | None,
+    until_gtid: str | None,
+    before_gtid: str | None,
+    skip_gtid: str | None,
+    replace: bool,
+    request: str,
+) -> RecoverTableOutputs:
+    """Recover the tables on a scratch server, and copy them into the live cluster. A retry resumes each stage.
+
+    recover-remove deletes the scratch cluster afterwards.
+    """
+    target = _parse_target(until, until_gtid, before_gtid, skip_gtid)
+    planned = Request.decode(request)
+    kube = client.connect(namespace)
+    with closing(Bucket.from_environment()) as bucket, fail_on_sigterm(), without_row_values():
+        transfer = _recover_on_scratch(kube, bucket, cluster, workflow, planned, target)
+
+        def swap(live: Target) -> RestoreOutputs:
+            with ExitStack() as stack:
+                return transfer.swap(live, lambda: stack.enter_context(_locked(kube, cluster, workflow)))
+
+        restored = on_primary(kube, cluster, swap if replace else transfer.to_side_schemas, never_alone)
+        return conclude(find_primary(kube, cluster), transfer, restored, replace)
+
+
+def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace: bool) -> RecoverTableOutputs:
+    """Return the outputs, or raise Incomplete with them."""
+    request, plan = transfer.request, transfer.read_plan()
+    problems = [f"{restored.missing_objects} could not be restored"] if restored.missing_objects else []
+    with live.session(ALTER_TIMEOUT_SECONDS) as connection:
+        if replace:
+            summary, violated = report.describe_swap(connection, request, plan, transfer.dump.workflow)
+        else:
+            summary, violated = report.describe_side_schemas(connection, request, plan), []
+    schema = restored.aside if replace else ",".join(request.side_schemas.values())
+    summary = "\n  ".join([summary, *problems])
+    problems += violated[: report.MAX_TABLES]
+    outputs = RecoverTableOutputs("incomplete" if problems else "complete", schema, summary)
+    log("tables-recovered", verdict=outputs.verdict, schema=schema)
+    if problems:
+        raise Incomplete(
+            f"The tables are {'in use' if replace else f'in {schema}'}, but {'; '.join(problems)}. See the output "
+            "summary and the log, and repair this manually.",
+            outputs,
+        )
+    return outputs
+
+
+def _parse_target(
+    until: str | None, until_gtid: str | None, before_gtid: str | None, skip: str | None
+) -> RecoveryTarget:
+    if (target := parse_target(until, until_gtid, before_gtid, skip)) is None:
+        raise BadParameters(
+            "The point in time is missing. Set before-gtid to the mistake, which `tiphys binlogs list` shows, or set "
+            "until, until-gtid or skip-gtid."
+        )
+    return target
+
+
+def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: RecoveryTarget) -> RecoveryPlan:
+    plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube)
+    if (plan.backup.namespace, plan.backup.cluster) != (kube.namespace, cluster):
+        owner = f"{plan.backup.namespace}/{plan.backup.cluster}"
+        raise BadParameters(f"{backup} is a backup of {owner}, not of {cluster}. Omit `backup`, or use restore.")
+    return plan
+
+
+def _recover_on_scratch(
+    kube: Kube, bucket: Bucket, cluster: str, workflow: str, request: Request, target: RecoveryTarget
+) -> Transfer:
+    dump = TemporaryDump(bucket, kube.namespace, workflow)
+    if not (dumped := dump.is_complete()):
+        with find_primary(kube, cluster).session() as connection:
+            if any(
+                item.workflow == request.label(workflow) and item.phase == "done" for item in read_restores(connection)
+            ):
+                raise Refused.because(["this run has already recovered its tables. Submit a new run to do it again"])
+    _record(kube, cluster, workflow)
+    with read_lease(bucket, request.backup, workflow):
+        plan = request.applied_to(_find_plan(kube, bucket, cluster, request.backup, target))
+        source = S3Source(bucket, backup_prefix(request.backup))
+        backup = read_plan(source)
+        name = scratch_name(cluster, workflow)
+        order = VerificationRequest(
+            workflow,
+            kube.namespace,
+            cluster,
+            request.backup,
+            source.place,
+            "full",
+            now(),
+            server_version=plan.backup.server_version,
+            scratch=name,
+        )
+        provide_server(kube, order, workflow, (source, narrowed(backup, plan.only)))
+        if not dumped:
+            on_primary(
+                kube,
+                name,
+                lambda scratch: ScratchRecovery(plan.archive, plan.backup, scratch).replay(plan),
+                never_alone,
+            )
+    scratch = find_primary(kube, name)
+    if not dumped:
+        dump.write(scratch, cluster, request)
+    return Transfer(request, plan, backup, scratch, dump)
+
+
+def _record(kube: Kube, cluster: str, workflow: str) -> None:
+    """Add the journal entry from which `reap` cleans up. It does not lock the cluster."""
+    journal.add(kube, cluster, cluster_lock.ClusterLock(workflow, NAME, cluster_lock.now()))
+
+
+@contextmanager
+def _locked(kube: Kube, cluster: str, workflow: str) -> Iterator[None]:
+    for _ in poll(LOCK_WAIT_SECONDS, interval=5):
+        if not (reasons := lock_refusals(kube.cluster(cluster), workflow)):
+            break
+        log("condition-unmet", goal=f"{cluster} is not locked", missing=reasons[0])
+    try:
+        with hold_lock(kube, cluster, workflow, NAME):
+            yield
+    finally:
+        _record(kube, cluster, workflow)  # Releasing the lock removes the entry, but the scratch cluster still exists.
+
+
+@contextmanager
+def without_row_values() -> Iterator[None]:
+    """Remove the values that MySQL quotes, and advice that applies only to `restore`, from the block's errors."""
+    try:
+        yield
+    except StepError as error:
+        if refused := next((each for each in (error, error.__cause__) if isinstance(each, TransactionRefused)), None):
+            raise StepError(
+                f"The scratch server rejected transaction {refused.gtid} (error {refused.number}). The live cluster "
+                f"was not changed. Set before-gtid={refused.gtid}, or add it to skip-gtid."
+            ) from None
+        message = re.sub(r"(?s)\b(entry|value:?) '.*?'(?= for )", r"\1 '...'", str(error))
+        message = re.sub(r", or set accept-missing=true.*? be missing\.", ".", message)
+        if message == str(error):
+            raise
+        raise type(error)(message, error.outputs) from None

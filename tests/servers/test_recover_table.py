@@ -1,0 +1,278 @@
+"""Tests of recover-table with a real archive, a second server as the scratch server, and real S3."""
+
+import re
+
+import pytest
+from binlog_help import sql
+from mysql_group import ROOT
+from recovery_help import empty, recover_into
+from replace_help import Killed, at, definitions, die, leftovers
+
+from steps.binlogs.impact.partial import narrowed
+from steps.dumps.catalog import read_catalog
+from steps.dumps.encryption import VARIABLES
+from steps.dumps.layout import backup_prefix
+from steps.dumps.metadata import read_plan
+from steps.dumps.source import S3Source
+from steps.errors import BadParameters, Incomplete, Refused, StepError
+from steps.recover_table.cleanup import settle
+from steps.recover_table.plan import plan_tables
+from steps.recover_table.request import Request
+from steps.recover_table.step import conclude, without_row_values
+from steps.recover_table.transfer import TemporaryDump, Transfer
+from steps.restore.rows import Target
+from steps.verify_backup.recovery import ScratchRecovery
+from steps.verify_backup.restore import load_part
+
+SHOP = (
+    "CREATE TABLE app.customers (id INT PRIMARY KEY)",
+    "CREATE TABLE app.audit (id INT PRIMARY KEY)",
+    "CREATE TABLE app.orders (id INT AUTO_INCREMENT PRIMARY KEY, customer INT, note VARCHAR(20),"
+    " CONSTRAINT buyer FOREIGN KEY (customer) REFERENCES customers (id) ON DELETE CASCADE)",
+    "CREATE TABLE app.items (id INT PRIMARY KEY, parent INT,"
+    " FOREIGN KEY (parent) REFERENCES orders (id) ON DELETE CASCADE)",
+    "CREATE TRIGGER app.noted AFTER INSERT ON app.orders FOR EACH ROW INSERT INTO app.audit VALUES (NEW.id)",
+    "INSERT INTO app.customers VALUES (1), (2)",
+    "INSERT INTO app.orders VALUES (1, 1, 'a'), (2, 2, 'b')",
+    "INSERT INTO app.items VALUES (1, 1)",
+)
+ITEM_INDEXES = (
+    "SELECT i.name, index_id FROM information_schema.innodb_indexes i JOIN information_schema.innodb_tables t"
+    " USING (table_id) WHERE t.name = 'app/items' ORDER BY 2"
+)
+
+
+def planned(source, *patterns, **target):
+    source.catch_up()
+    plan = source.plan(**target)
+    files = S3Source(source.bucket, backup_prefix(plan.backup.name))
+    backup = read_plan(files)
+    request = Request.decode(plan_tables(plan, backup, patterns).encode())
+    return request, request.applied_to(plan), files, backup
+
+
+def prepared(source, copy, *patterns, **target):
+    """Run the stages up to the temporary dump."""
+    request, plan, files, backup = planned(source, *patterns, **target)
+    empty(copy)
+    scratch = Target(copy.address, ROOT)
+    load_part(scratch, files, narrowed(backup, plan.only), request.backup, "run")
+    ScratchRecovery(plan.archive, plan.backup, scratch).replay(plan)
+    dump = TemporaryDump(source.bucket, "tiphys", f"run-{request.id}")
+    dump.write(scratch, source.name, request)
+    return Transfer(request, plan, backup, scratch, dump)
+
+
+def live(source):
+    return Target(source.primary.address, ROOT)
+
+
+def deliver(source, transfer, replace=False):
+    restored = transfer.swap(live(source), lambda: None) if replace else transfer.to_side_schemas(live(source))
+    outputs = conclude(live(source), transfer, restored, replace)
+    print(outputs.summary)
+    return outputs
+
+
+def state(source):
+    with live(source).session() as connection:
+        return definitions(connection, "app"), leftovers(connection)
+
+
+def statement(summary, label):
+    return re.search(f"{label}: (.*);", summary)[1]
+
+
+def side_schemas(source):
+    return sql(source.primary, "SHOW SCHEMAS LIKE '%\\_\\_recovered\\_%'")
+
+
+@pytest.fixture
+def shop(source, copy):
+    # The scratch server of the runbook is in a group, so it has the plugin's variables.
+    if not sql(copy, "SHOW VARIABLES LIKE 'group_replication_transaction_size_limit'"):
+        sql(copy, "INSTALL PLUGIN group_replication SONAME 'group_replication.so'")
+    source.commit(*SHOP)
+    source.back_up()
+    return source
+
+
+def test_side_schema_has_the_rows_and_does_not_affect_live_tables(shop, copy):
+    shop.commit("CREATE USER clerk", "GRANT SELECT (id) ON app.audit TO clerk", "CREATE VIEW app.v AS TABLE app.audit")
+    shop.commit("INSERT INTO app.orders VALUES (3, 2, 'c')")
+    (mistake,) = shop.commit("DELETE FROM app.orders WHERE id > 1")
+    before = state(shop)
+    transfer = prepared(shop, copy, "app.orders", before_gtid=mistake)
+    assert sql(copy, "SHOW TABLES IN app") == [("orders",)]
+    done = deliver(shop, transfer)
+    rows = [(1, 1, "a"), (2, 2, "b"), (3, 2, "c")]
+    assert done.verdict == "complete" and sql(shop.primary, f"TABLE {done.schema}.orders") == rows
+    assert state(shop) == before and not sql(shop.primary, f"SHOW TRIGGERS IN {done.schema}")
+    assert "REFERENCES" not in sql(shop.primary, f"SHOW CREATE TABLE {done.schema}.orders")[0][1]
+    assert sql(shop.primary, statement(done.summary, "compare")) == rows[1:]
+    shop.commit("DELETE FROM app.audit", statement(done.summary, "merge missing rows"))
+    assert sql(shop.primary, "TABLE app.orders") == rows
+    assert len(read_catalog(shop.bucket).of(shop.name, "tiphys")) == 1
+    settle(live(shop), transfer.dump)
+    transfer.dump.delete()
+    assert not shop.bucket.keys(f"runs/{transfer.dump.workflow}/")
+    shop.commit(statement(done.summary, "drop when done"))
+
+
+def test_unknown_tables_and_conflicts_are_refused_by_the_plan(shop):
+    mistake = shop.commit("DELETE FROM app.items")
+    shop.commit("INSERT INTO app.items VALUES (1, 2)", "CREATE VIEW app.v AS SELECT 1", "DROP TABLE app.audit")
+    for pattern, advice in {
+        "app.order": "Did you mean app.orders?",
+        "orders": "Did you mean app.orders?",
+        "app.audit": "dropped or renamed earlier",
+        "app.v": "is a view",
+    }.items():
+        with pytest.raises(BadParameters, match=re.escape(advice)):
+            planned(shop, "app.items", pattern)
+    with pytest.raises(Refused, match=r"cannot be recovered exactly. table app\.items"):
+        planned(shop, "app.items", skip=mistake)
+    assert [name.table for name in planned(shop, "app.c*", skip=mistake)[0].tables] == ["customers"]
+
+
+@pytest.mark.parametrize("drop_key", [True, pytest.param(False, marks=pytest.mark.soak)])
+def test_dropped_table_returns_with_triggers_keys_and_unused_ids(shop, copy, drop_key):
+    before = state(shop)
+    (target,) = shop.commit("INSERT INTO app.orders VALUES (3, 2, 'c')")
+    shop.commit("INSERT INTO app.orders VALUES (40, 2, 'later'), (-1, 2, 'negative')")
+    first = "ALTER TABLE app.items DROP FOREIGN KEY items_ibfk_1" if drop_key else "SET foreign_key_checks = 0"
+    shop.commit(first, "DROP TABLE app.orders")
+    indexes = sql(shop.primary, ITEM_INDEXES)
+    done = deliver(shop, prepared(shop, copy, "app.orders", until_gtid=target), replace=True)
+    assert (done.verdict, done.schema) == ("complete", "")
+    assert state(shop) == before and sql(shop.primary, ITEM_INDEXES) == indexes
+    shop.commit("INSERT INTO app.orders (customer) VALUES (1)")
+    assert sql(shop.primary, "SELECT MAX(id) FROM app.audit")[0][0] > 40
+
+
+def test_replace_keeps_child_keys_reports_differences_and_can_be_replayed(shop, copy):
+    before = state(shop)
+    (mistake,) = shop.commit("DELETE FROM app.orders WHERE id = 2")
+    shop.commit("UPDATE app.orders SET note = 'A'", "INSERT INTO app.orders VALUES (4711, 1, 'new')")
+    shop.commit("INSERT INTO app.items VALUES (2, 4711)", "DELETE FROM app.customers WHERE id = 2")
+    indexes = sql(shop.primary, ITEM_INDEXES)
+    with pytest.raises(
+        Incomplete, match="buyer of app.orders has 1 row .*items_ibfk_1 of app.items has 1 row"
+    ) as error:
+        deliver(shop, prepared(shop, copy, "app.orders", before_gtid=mistake), replace=True)
+    done = error.value.outputs
+    assert done.verdict == "incomplete" and "lacks 1 recovered row, has 1 more, and 1 with other values" in done.summary
+    assert not re.search(r"\b4711\b", done.summary.partition("\n")[2])
+    assert sql(shop.primary, statement(done.summary, "list those rows")) == [(1, 1, "A"), (4711, 1, "new")]
+    assert state(shop) == before and sql(shop.primary, ITEM_INDEXES) == indexes
+    shop.commit("INSERT INTO app.orders (customer) VALUES (1)", "DELETE FROM app.orders WHERE id = 1")
+    assert sql(shop.primary, "TABLE app.items") == [(2, 4711)]
+    rows = sql(shop.primary, "TABLE app.orders")
+    assert rows[-1][0] > 4711
+    empty(copy)
+    assert recover_into(copy, shop).verdict == "complete"
+    with Target(copy.address, ROOT).session() as connection:
+        assert definitions(connection, "app") == before[0]
+    assert sql(copy, "TABLE app.orders") == rows
+    prepared(shop, copy, "app.orders", "app.items")
+    assert sql(copy, "TABLE app.orders") == rows and sql(copy, "TABLE app.items") == [(2, 4711)]
+
+
+@pytest.mark.soak
+def test_tables_created_or_renamed_after_the_backup_go_to_one_side_schema_each(shop, copy):
+    shop.commit(
+        "CREATE SCHEMA crm CHARACTER SET latin1", "RENAME TABLE app.audit TO app.x", "RENAME TABLE app.x TO crm.log"
+    )
+    shop.commit("CREATE TABLE app.draft LIKE app.customers", "INSERT INTO app.draft VALUES (7)")
+    shop.commit("RENAME TABLE app.draft TO app.`new.one`", "INSERT INTO crm.log VALUES (9)")
+    done = deliver(shop, prepared(shop, copy, "crm", "app.`new.one`"))
+    app, crm = done.schema.split(",")
+    assert sql(shop.primary, f"TABLE {app}.`new.one`") == [(7,)]
+    assert sql(shop.primary, f"TABLE {crm}.log") == [(1,), (2,), (9,)]
+    assert ("orders",) not in sql(copy, "SHOW TABLES IN app")
+
+
+@pytest.mark.soak
+def test_ancestors_are_loaded_only_if_cascades_are_not_logged(shop, copy):
+    shop.commit("INSERT INTO app.items VALUES (2, 2)", "DELETE FROM app.customers WHERE id = 1")
+    transfer = prepared(shop, copy, "app.items")
+    assert sql(copy, "TABLE app.items") == [(2, 2)]
+    logged = tuple(map(int, re.findall(r"\d+", sql(copy, "SELECT VERSION()")[0][0])[:2])) >= (9, 6)
+    assert [name.table for name in transfer.request.needed] == ([] if logged else ["customers", "orders"])
+
+
+@pytest.mark.soak
+def test_update_that_cascades_through_a_parent_reaches_the_table(shop, copy):
+    shop.commit(
+        "CREATE TABLE app.a (id INT PRIMARY KEY)",
+        "CREATE TABLE app.b (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON UPDATE CASCADE)",
+        "CREATE TABLE app.c (id INT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES b (id) ON UPDATE CASCADE)",
+        *("INSERT INTO app.a VALUES (1)", "INSERT INTO app.b VALUES (1)", "INSERT INTO app.c VALUES (1, 1)"),
+        "UPDATE app.a SET id = 2",
+    )
+    prepared(shop, copy, "app.c")
+    assert sql(copy, "TABLE app.c") == [(1, 2)]
+
+
+def test_copy_that_differs_from_the_scratch_server_is_dropped(shop, copy):
+    transfer = prepared(shop, copy, "app.orders")
+    before = state(shop)
+    sql(copy, "SET foreign_key_checks = 0", "UPDATE app.orders SET note = 'A' WHERE id = 1")
+    for replace in (False, True):
+        with pytest.raises(StepError, match="does not have the checksums"):
+            deliver(shop, transfer, replace)
+        settle(live(shop), transfer.dump)
+        assert state(shop) == before and not side_schemas(shop)
+
+
+@pytest.mark.soak
+def test_child_key_that_does_not_fit_refuses_the_swap(shop, copy):
+    (target,) = shop.commit("ALTER TABLE app.orders ADD code INT UNIQUE")
+    shop.commit("CREATE TABLE app.tags (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES orders (code))")
+    before = state(shop)
+    with pytest.raises(Refused, match="tags_ibfk_1 of app.tags does not fit.*Nothing was replaced"):
+        deliver(shop, prepared(shop, copy, "app.orders", before_gtid=target), replace=True)
+    assert state(shop) == before
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("retried", [False, True])
+@pytest.mark.parametrize(
+    ("killed_at", "swapped"),
+    [
+        ("^LOAD DATA", False),
+        ("^RENAME TABLE.*_pending", False),
+        ("`items` DROP FOREIGN KEY", True),
+        ("`app`.`items` ADD CONSTRAINT", True),
+        ("^DROP DATABASE", True),
+    ],
+)
+def test_killed_swap_is_resumed_by_a_retry_or_settled_by_the_cleanup(shop, copy, killed_at, swapped, retried):
+    before = state(shop)
+    (mistake,) = shop.commit("DELETE FROM app.orders WHERE id = 2")
+    transfer = prepared(shop, copy, "app.orders", before_gtid=mistake)
+    with pytest.raises(Killed), at(killed_at, die):
+        deliver(shop, transfer, replace=True)
+    if retried:
+        assert deliver(shop, transfer, replace=True) == deliver(shop, transfer, replace=True)
+    settle(live(shop), transfer.dump)
+    assert state(shop) == before and sql(shop.primary, "SELECT @@local_infile") == [(0,)]
+    assert len(sql(shop.primary, "TABLE app.orders")) == (2 if swapped or retried else 1)
+
+
+@pytest.mark.soak
+def test_temporary_dump_is_encrypted_like_a_backup(shop, copy, monkeypatch):
+    monkeypatch.setenv(next(iter(VARIABLES)), "ab" * 32)
+    transfer = prepared(shop, copy, "app.orders")
+    files = shop.bucket.keys(transfer.dump.prefix)
+    assert files and not any(b"CREATE TABLE" in shop.bucket.get(key) for key in files)
+    assert deliver(shop, transfer).verdict == "complete"
+
+
+@pytest.mark.soak
+def test_replay_error_does_not_quote_row_values(shop, copy):
+    mistake = shop.commit("TRUNCATE app.audit")
+    shop.commit("INSERT INTO app.audit VALUES (2)")
+    with pytest.raises(StepError, match=r"rejected transaction \S+ \(error 1062\)") as error, without_row_values():
+        prepared(shop, copy, "app.audit", skip=mistake)
+    assert "'2'" not in str(error.value)

@@ -1,0 +1,51 @@
+"""Brings tables as of a point in time into their live cluster."""
+
+from __future__ import annotations
+
+from hera.workflows import Step, Steps, WorkflowTemplate
+
+from steps.recover_table.cleanup import recover_remove
+from steps.recover_table.step import recover_preflight, recover_table
+from workflows.drills import approval_of
+from workflows.pack import call, container, runbook, workflow_parameters
+from workflows.sizes import MOVING, READING
+
+DESCRIPTION = """\
+Recovers tables to a point in time while the cluster stays in use. It loads only the necessary tables of a backup into
+a scratch server, replays the binlog archive, and copies the tables to a new schema named `SCHEMA__recovered_ID`. The
+copy is checked against the scratch server, which is always removed.
+
+With `replace`, the tables are swapped in atomically with their triggers and foreign keys, even if they were dropped.
+The old tables are kept and compared. A production cluster then needs an approval. `dry-run` shows the plan.
+"""
+
+
+def _planned(name: str) -> str:
+    return f"{{{{steps.{recover_preflight.name}.outputs.parameters.{name}}}}}"
+
+
+def build() -> WorkflowTemplate:
+    """Return the template. Its exit handler removes the scratch cluster and the temporary dump."""
+    with runbook(
+        "recover-table",
+        title="Recover tables",
+        summary="Brings tables back as of a point in time.",
+        description=DESCRIPTION,
+        parameters=workflow_parameters([recover_preflight]),
+        entrypoint="recover",
+        on_exit="afterwards",
+        # A recovery must not queue behind a backup. Only the swap needs the cluster, and it takes the cluster lock.
+        mutex="recover-{{workflow.parameters.cluster}}",
+        service_account="tiphys-verifications",
+    ) as template:
+        preflight = container(recover_preflight, s3=True, backup_key=True, size=READING)
+        recover = container(recover_table, s3=True, backup_key=True, size=MOVING)
+        remove = container(recover_remove, timeout="30m", s3=True, backup_key=True, size=READING)
+        approval = approval_of("Replace the live tables, as the output `plan` describes?")
+        with Steps(name="afterwards"):
+            call(recover_remove, remove, when="{{workflow.parameters.dry-run}} != true")
+        with Steps(name="recover"):
+            call(recover_preflight, preflight)
+            Step(name="approval", template=approval.name, when=f"{_planned('needs-approval')} == true")
+            call(recover_table, recover, when=f"{_planned('go')} == true", values={"request": _planned("request")})
+    return template
