@@ -74,6 +74,6 @@ def prepare_child_keys(live: Target, state: Restore, request: Request, missing: 
             if problem := "another key has its name" if taken else swap_children.rehearse(connection, item, names):
                 missing.add(FOREIGN_KEY, str(item), problem)
             else:
-                lost.append(item.move(swap_children.LOST))
+                lost.append(item.move(connection, swap_children.LOST))
         others = [move for move in read_displaced(connection, state).moves if move.kind != swap_children.LOST]
         save_moves(connection, state, [*others, *lost])

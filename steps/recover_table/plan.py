@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import secrets
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from steps.binlogs.documents import iso
@@ -23,6 +23,7 @@ from steps.errors import BadParameters, Refused
 from steps.recover_table.request import Request
 from steps.restore.load_tables import join_names
 from steps.restore.staging import ForeignKey
+from steps.restore.swap_catalog import FOREIGN_KEY, TRIGGER, Attached
 from steps.restore.swap_children import ChildKey
 
 _ACTIONS = {"CASCADE": "CASCADE", "SET": "SET NULL"}
@@ -32,8 +33,13 @@ def folds_case(dump: RestorePlan) -> bool:
     return dump.settings.variables.get("lower_case_table_names", "0") != "0"
 
 
-def plan_tables(plan: RecoveryPlan, dump: RestorePlan, patterns: Sequence[str]) -> Request:
+def plan_tables(
+    plan: RecoveryPlan, dump: RestorePlan, patterns: Sequence[str], in_use: Collection[Attached] = ()
+) -> Request:
     """Resolve the patterns at the recovery target, and find the other tables that a correct replay needs.
+
+    Args:
+        in_use: The triggers and constraints of the live cluster, if the tables will be swapped in.
 
     Raises:
         BadParameters: A pattern matches no table at the target.
@@ -43,6 +49,7 @@ def plan_tables(plan: RecoveryPlan, dump: RestorePlan, patterns: Sequence[str]) 
     copy = Copy(administrator=plan.archive.history.administrator, fold_case=folds_case(dump))
     everything = analyze(plan, keyring, copy, dump)
     tables = {name for text in patterns for name in _resolve(text, plan, dump, everything)}
+    _refuse_taken_names(everything, tables, in_use)
     only = frozenset(tables)
     while (script := analyze(replace(plan, only=only), keyring, copy, dump)).lacking:
         only |= script.lacking
@@ -86,6 +93,19 @@ def _resolve(text: str, plan: RecoveryPlan, dump: RestorePlan, script: Script) -
             hint = f" Did you mean {join_names(same)}?"
         problem = f"check the name (schema.table), or choose a point at which the table existed.{hint}"
     raise BadParameters(f"No table matches {text} as of {_describe_point(plan)}: {problem}")
+
+
+def _refuse_taken_names(script: Script, tables: set[Name], in_use: Collection[Attached]) -> None:
+    """Refuse a swap if other live tables use its trigger or foreign key names, as a renamed table does."""
+    wanted = set()
+    for table in tables:
+        definition = script.definitions[table]
+        wanted |= {(table.schema, TRIGGER, name) for name in script.triggers[table]}
+        wanted |= {(table.schema, FOREIGN_KEY, name) for name in (definition.foreign if definition else ())}
+    taken = [item for item in sorted(in_use) if item.identity in wanted and item.table not in tables]
+    if names := join_names([f"{item.kind} {item.name} of {'.'.join(item.table)}" for item in taken]):
+        reason = f"the recovered tables need names that must be unique in a schema and are in use: {names}"
+        raise Refused.because([f"{reason}. Rename or drop those objects, or recover without replace"])
 
 
 def _refuse_conflicts(script: Script) -> None:

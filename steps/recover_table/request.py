@@ -73,8 +73,7 @@ class Request:
                 ChildKey(Name(*child), ForeignKey(name, tuple(columns), Name(*parent), tuple(referenced), actions))
                 for child, (name, columns, parent, referenced, actions) in keys
             )
-            return cls(
-                id, backup, gtids, point, *(tuple(map(Name._make, each)) for each in (tables, needed)), child_keys
-            )
+            names = [tuple(map(Name._make, each)) for each in (tables, needed)]
+            return cls(id, backup, gtids, point, names[0], names[1], child_keys)
         except (ValueError, TypeError, zlib.error) as error:
             raise BadParameters("request is not valid. Pass the output request of recover-preflight.") from error

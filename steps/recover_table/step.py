@@ -42,6 +42,7 @@ from steps.restore.load import RestoreOutputs
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
 from steps.restore.step import find_primary, on_primary
+from steps.restore.swap_catalog import read_catalog
 from steps.restore.unlogged import never_alone
 from steps.s3.bucket import Bucket
 from steps.termination import fail_on_sigterm
@@ -125,13 +126,14 @@ def recover_preflight(
     if (replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, workflow)):
         raise Refused.because(reasons)
     with find_primary(kube, cluster).session() as connection:
-        live = read_existing_objects(connection).tables
+        live = read_existing_objects(connection)
+        in_use = read_catalog(connection, live.schemas).attached if replace else frozenset()
     with closing(Bucket.from_environment(connections=16)) as bucket:
         recovery = _find_plan(kube, bucket, cluster, backup, target)
         dump = read_plan(S3Source(bucket, backup_prefix(recovery.backup.name)))
-        request = plan_tables(recovery, dump, patterns)
+        request = plan_tables(recovery, dump, patterns, in_use)
     load = narrowed(dump, request.applied_to(recovery).only)
-    plan = report.describe_plan(request, load, len(recovery.gtids), live, replace)
+    plan = report.describe_plan(request, load, len(recovery.gtids), live.tables, replace)
     log("plan-made", plan=plan, dry_run=dry_run)
     production = (resource["metadata"].get("labels") or {}).get(ENVIRONMENT_LABEL) == "production"
     return RecoverPreflightOutputs(not dry_run, production and replace and not dry_run, request.encode(), plan)

@@ -64,7 +64,7 @@ def parse_target(
     if partial:
         raise BadParameters(
             "A point-in-time recovery restores a whole cluster, so it cannot be combined with schemas, tables or "
-            "replace. Recover into a new cluster, back that up, and restore the tables from that backup."
+            "replace. To recover single tables, run recover-table."
         )
     until_time = parse_moment("until", until) if until and until.strip().lower() != "latest" else None
     if until_time and (until_time - datetime.now(UTC)).total_seconds() > ARCHIVER_SECONDS:

@@ -20,6 +20,11 @@ from steps.restore.swap_catalog import Catalog, read_catalog
 KEPT, LOST = "child-key", "lost-key"
 """The kinds of recorded keys: those that exist before the swap, and those that were dropped with their parent."""
 
+_INDEXES = (
+    "SELECT index_name FROM information_schema.statistics WHERE table_schema = %s AND table_name = %s"
+    " AND column_name = %s AND seq_in_index = 1 AND non_unique"
+)
+
 
 class ChildKey(NamedTuple):
     child: Name
@@ -28,10 +33,17 @@ class ChildKey(NamedTuple):
     def __str__(self) -> str:
         return f"{self.key.name} of {'.'.join(self.child)}"
 
-    def move(self, kind: str) -> Move:
+    def move(self, connection: Any, kind: str) -> Move:
+        """Return the statements that drop the key and add it again.
+
+        ADD FOREIGN KEY rebuilds an index that MySQL generated for an earlier key. Renaming the index to its own name
+        marks it as explicit, which prevents that.
+        """
+        indexes = query(connection, _INDEXES, [*self.child, self.key.columns[0]])
+        kept = "".join(f", RENAME INDEX {quoted(name)} TO {quoted(name)}" for (name,) in indexes)
         alter = f"ALTER TABLE {qualified(self.child)}"
         away = f"{alter} DROP FOREIGN KEY {quoted(self.key.name)}"
-        back = f"{alter} ADD {self.key}, ALGORITHM=INPLACE"
+        back = f"{alter} ADD {self.key}{kept}, ALGORITHM=INPLACE"
         return Move(kind, self.child[0], json.dumps([self.child[1], self.key.name]), away, back)
 
 

@@ -1,6 +1,10 @@
 """Tests of recover-table with a real archive, a second server as the scratch server, and real S3."""
 
+import itertools
 import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace as replace_fields
 
 import pytest
 from binlog_help import sql
@@ -15,12 +19,14 @@ from steps.dumps.layout import backup_prefix
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import S3Source
 from steps.errors import BadParameters, Incomplete, Refused, StepError
+from steps.mysql.connection import query, session
 from steps.recover_table.cleanup import settle
 from steps.recover_table.plan import plan_tables
 from steps.recover_table.request import Request
 from steps.recover_table.step import conclude, without_row_values
 from steps.recover_table.transfer import TemporaryDump, Transfer
 from steps.restore.rows import Target
+from steps.restore.swap_catalog import read_catalog as read_live_catalog
 from steps.verify_backup.recovery import ScratchRecovery
 from steps.verify_backup.restore import load_part
 
@@ -97,6 +103,20 @@ def shop(source, copy):
     return source
 
 
+@pytest.fixture
+def set_global(server):
+    """A function that sets a variable of the live server until the test ends."""
+    before = {}
+
+    def change(name, value):
+        before[name] = sql(server, f"SELECT @@global.{name}")[0][0]
+        sql(server, f"SET GLOBAL {name} = {value}")
+
+    yield change
+    for name, value in before.items():
+        sql(server, f"SET GLOBAL {name} = {value}")
+
+
 def test_side_schema_has_the_rows_and_does_not_affect_live_tables(shop, copy):
     shop.commit("CREATE USER clerk", "GRANT SELECT (id) ON app.audit TO clerk", "CREATE VIEW app.v AS TABLE app.audit")
     shop.commit("INSERT INTO app.orders VALUES (3, 2, 'c')")
@@ -133,6 +153,17 @@ def test_unknown_tables_and_conflicts_are_refused_by_the_plan(shop):
     with pytest.raises(Refused, match=r"cannot be recovered exactly. table app\.items"):
         planned(shop, "app.items", skip=mistake)
     assert [name.table for name in planned(shop, "app.c*", skip=mistake)[0].tables] == ["customers"]
+
+
+def test_names_that_a_renamed_table_still_uses_are_refused_by_the_plan(shop):
+    shop.commit("DROP TRIGGER app.noted", "CREATE TRIGGER app.Newer AFTER DELETE ON app.orders FOR EACH ROW DO 0")
+    shop.commit("CREATE TRIGGER app.noted AFTER DELETE ON app.audit FOR EACH ROW DO 0")
+    (mistake,) = shop.commit("RENAME TABLE app.orders TO app.old")
+    _, plan, _, backup = planned(shop, "app.orders", before_gtid=mistake)
+    with live(shop).session() as connection:
+        in_use = read_live_catalog(connection, ["app"]).attached
+    with pytest.raises(Refused, match=r"in use: foreign key buyer of app.old, trigger Newer of app.old\. Rename"):
+        plan_tables(replace_fields(plan, only=frozenset()), backup, ["app.orders"], in_use)
 
 
 @pytest.mark.parametrize("drop_key", [True, pytest.param(False, marks=pytest.mark.soak)])
@@ -242,12 +273,15 @@ def test_child_key_that_does_not_fit_refuses_the_swap(shop, copy):
     [
         ("^LOAD DATA", False),
         ("^RENAME TABLE.*_pending", False),
-        ("`items` DROP FOREIGN KEY", True),
-        ("`app`.`items` ADD CONSTRAINT", True),
+        ("^ALTER TABLE `app`.`items` DROP FOREIGN KEY", True),
+        ("^ALTER TABLE `app`.`items` ADD CONSTRAINT", True),
         ("^DROP DATABASE", True),
     ],
 )
-def test_killed_swap_is_resumed_by_a_retry_or_settled_by_the_cleanup(shop, copy, killed_at, swapped, retried):
+def test_killed_swap_is_resumed_by_a_retry_or_settled_by_the_cleanup(
+    shop, copy, killed_at, swapped, retried, set_global
+):
+    set_global("local_infile", 0)
     before = state(shop)
     (mistake,) = shop.commit("DELETE FROM app.orders WHERE id = 2")
     transfer = prepared(shop, copy, "app.orders", before_gtid=mistake)
@@ -261,8 +295,32 @@ def test_killed_swap_is_resumed_by_a_retry_or_settled_by_the_cleanup(shop, copy,
 
 
 @pytest.mark.soak
+def test_table_above_the_transaction_limit_is_swapped_while_a_client_writes_child_rows(shop, copy, set_global):
+    shop.commit("DROP TRIGGER app.noted", *["INSERT INTO app.orders (customer) SELECT 1 FROM app.orders"] * 14)
+    transfer = prepared(shop, copy, "app.orders")
+    set_global("group_replication_transaction_size_limit", 200_000)
+    ended = threading.Event()
+
+    def write():
+        with session(shop.primary.address, 3306, ROOT) as connection:
+            for number in itertools.count(2):
+                query(connection, f"INSERT INTO app.items VALUES ({number}, 2)")
+                if ended.wait(0.01):
+                    return number
+
+    with ThreadPoolExecutor(1) as pool:
+        client = pool.submit(write)
+        try:
+            assert deliver(shop, transfer, replace=True).verdict == "complete"
+        finally:
+            ended.set()
+    assert sql(shop.primary, "SELECT COUNT(*) FROM app.items") == [(client.result(),)]
+    assert sql(shop.primary, "SELECT COUNT(*) FROM app.orders") == [(2**15,)]
+
+
+@pytest.mark.soak
 def test_temporary_dump_is_encrypted_like_a_backup(shop, copy, monkeypatch):
-    monkeypatch.setenv(next(iter(VARIABLES)), "ab" * 32)
+    monkeypatch.setenv(next(iter(VARIABLES)), "a" * 43 + "=")
     transfer = prepared(shop, copy, "app.orders")
     files = shop.bucket.keys(transfer.dump.prefix)
     assert files and not any(b"CREATE TABLE" in shop.bucket.get(key) for key in files)
