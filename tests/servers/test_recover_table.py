@@ -323,7 +323,8 @@ def test_temporary_dump_is_encrypted_like_a_backup(shop, copy, monkeypatch):
     monkeypatch.setenv(next(iter(VARIABLES)), "a" * 43 + "=")
     transfer = prepared(shop, copy, "app.orders")
     files = shop.bucket.keys(transfer.dump.prefix)
-    assert files and not any(b"CREATE TABLE" in shop.bucket.get(key) for key in files)
+    assert "`note` varchar" in transfer.read_plan().tables[0].ddl
+    assert files and not any(b"`note` varchar" in shop.bucket.get(key) for key in files)
     assert deliver(shop, transfer).verdict == "complete"
 
 
