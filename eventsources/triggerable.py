@@ -57,6 +57,8 @@ WITHHELD: dict[str, frozenset[str]] = {
     "node-drain-drill": BRAKES | APPLICATION | {"node", "target", *LOSSES},
     # A caller can apply the cluster owner's retention rules, but cannot supply other rules.
     "prune-backups": frozenset(RetentionRules.names()),
+    # The `replace` parameter swaps live tables.
+    "recover-table": frozenset({"replace"}),
     # The `replace` parameter moves existing tables aside.
     # The `like` parameter starts pods with another cluster's service account and Secrets.
     # The other parameters are restricted for the same reasons as in deploy-cluster.

@@ -41,6 +41,13 @@ function forms.names(text)
   return (list(text):gsub("[^.,]+", function(name) return name:match("^`([^`]+)`$") or name end))
 end
 
+function forms.patterns(text)
+  for quoted in text:gmatch("`[^`]*`") do
+    if quoted:find("%s") then return text end
+  end
+  return list(text)
+end
+
 function forms.duration(text)
   local part, result = NUMBER .. " *([a-z]+),? *", ""
   if #text > 60 or text:find("^" .. NUMBER .. " *M$") or text:lower():gsub(part, "") ~= "" then return text end

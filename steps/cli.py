@@ -62,6 +62,9 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "reap": ("steps.reap.step:reap", "Clean up after interrupted runs."),
     "rebuild-member": ("steps.rebuild_member.step:rebuild_member", "Replace a secondary's data with the group's."),
     "rebuild-preflight": ("steps.rebuild_member.step:rebuild_preflight", "Check that a member may be rebuilt."),
+    "recover-preflight": ("steps.recover_table.step:recover_preflight", "Plan the recovery of tables."),
+    "recover-remove": ("steps.recover_table.cleanup:recover_remove", "Remove a table recovery's temporary objects."),
+    "recover-table": ("steps.recover_table.step:recover_table", "Recover tables to a point in time."),
     "restore": ("steps.restore.step:restore", "Restore a backup, or selected schemas and tables."),
     "rolling-restart": (
         "steps.rolling_restart.step:rolling_restart",

@@ -18,5 +18,6 @@ def build() -> WorkflowTemplate:
         summary="Cleans up after interrupted runs.",
         service_account="tiphys-reap",
     ) as template:
-        container(reap, timeout="5m", size=READING, evictable=True)
+        # A terminated recover-table leaves a dump in the bucket, and finishing its swap reads that dump.
+        container(reap, timeout="5m", s3=True, s3_needed=False, backup_key=True, size=READING, evictable=True)
     return template

@@ -41,6 +41,7 @@ resources:
   - workflows/reap-once.yaml
   - workflows/reap.yaml
   - workflows/rebuild-member.yaml
+  - workflows/recover-table.yaml
   - workflows/restore.yaml
   - workflows/rolling-restart.yaml
   - workflows/scale-cluster.yaml

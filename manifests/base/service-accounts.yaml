@@ -53,7 +53,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
-# For verify-backup, which creates and deletes a scratch cluster.
+# For verify-backup and recover-table, which create and delete a scratch cluster.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

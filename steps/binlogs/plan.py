@@ -12,6 +12,7 @@ from steps.binlogs.documents import Piece, iso
 from steps.binlogs.history_choice import check_is_current, choose_history
 from steps.binlogs.piece_file import open_piece
 from steps.binlogs.spans import belongs_to, gtids_of, is_confirmed, span_of
+from steps.binlogs.sql.tokens import Name
 from steps.binlogs.survey import survey
 from steps.dumps.catalog import FAIL, Backup
 from steps.dumps.encryption import Keyring
@@ -81,6 +82,7 @@ class RecoveryPlan:
         largest: Size of the largest transaction to replay, in bytes.
         last: The last transaction to replay, or None if the backup already contains everything.
         following: The first transaction after the target, or None if it is not archived.
+        only: If not empty, only these tables are loaded and replayed, without accounts, views and stored programs.
     """
 
     archive: Archive
@@ -91,6 +93,7 @@ class RecoveryPlan:
     largest: int
     last: Commit | None
     following: Commit | None
+    only: frozenset[Name] = frozenset()
 
 
 def plan_recovery(

@@ -164,7 +164,9 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
         with errors.collect(cluster=name, workflow=workflow, what="scratch cluster"):
             log("leftover-found", cluster=name, workflow=workflow, what="scratch cluster")
             count += scratch_cluster.remove(kube, name, workflow, seconds=SCRATCH_TIMEOUT)
-            journal.remove(kube, workflow)
+            # The entry of another runbook stays until the rest of its cleanup has succeeded.
+            if (left := journal.find(kube, workflow)) and left.lock.fault == scratch_cluster.NAME:
+                journal.remove(kube, workflow)
     for name, lock in slow.items():
         with errors.collect(cluster=name, workflow=lock.workflow, fault=lock.fault):
             current_cluster = kube.find("innodbclusters", name)

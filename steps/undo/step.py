@@ -86,6 +86,7 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
     from steps.node_drain_drill import fault as drain
     from steps.rebuild_member import volume as rebuild
     from steps.rebuild_member.plan import NAME as REBUILD
+    from steps.recover_table import cleanup as recovery
     from steps.set_config import undo as settings_undo
     from steps.upgrade_cluster import rollback
 
@@ -98,6 +99,8 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
         rollback.rollback_from_lock(kube, name, lock)
     if lock.fault == REBUILD:
         rebuild.report_unfinished(kube, name, lock)
+    if lock.fault == recovery.NAME:
+        recovery.clean_up(kube, name, lock.workflow, seconds=recovery.REAP_SECONDS)
     if (fault := FAULTS.get(lock.fault)) is not None:
         # Undoing a fault never needs SQL, so this works even if the cluster or its Secret was deleted.
         no_credentials = Credentials("", "")

@@ -115,6 +115,14 @@ spec:
       maxPayloadSize: 65536
       method: POST
       port: "12000"
+    recover-table:
+      authSecret:
+        name: tiphys-webhook
+        key: token
+      endpoint: /recover-table
+      maxPayloadSize: 65536
+      method: POST
+      port: "12000"
     restore:
       authSecret:
         name: tiphys-webhook

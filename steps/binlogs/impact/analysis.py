@@ -10,6 +10,7 @@ from steps.binlogs.documents import DamagedArchive
 from steps.binlogs.events import QUERY, BinlogReader, Transaction
 from steps.binlogs.impact.baseline import Missing, load_baseline
 from steps.binlogs.impact.catalog import Catalog, Hints, Step
+from steps.binlogs.impact.partial import Dependencies, narrowed
 from steps.binlogs.impact.row_changes import Route, RowChanges
 from steps.binlogs.impact.script import Cause, Conflict, Position, Script
 from steps.binlogs.impact.statements import Statements
@@ -54,6 +55,7 @@ def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Resto
         DamagedArchive: A piece is missing or damaged.
     """
     dump = dump or read_plan(S3Source(plan.archive.bucket, backup_prefix(plan.backup.name)))
+    dump = narrowed(dump, plan.only)
     try:
         return _analyze(plan, keyring, copy, dump, plan.gtids | plan.skipped)
     except DamagedArchive:
@@ -76,11 +78,12 @@ class _Pass:
 
     def __init__(self, plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints) -> None:
         self._plan, self._refused, self._script = plan, copy.refused, Script()
-        self._catalog = Catalog(plan.backup.exclude, hints, self._script)
+        self._catalog = Catalog(plan.backup.exclude, hints, self._script, plan.only)
         accounts = Selection(exclude_users=(copy.administrator, plan.archive.history.administrator))
         self._statements = Statements(self._catalog, accounts.user, copy.fold_case)
         self._rows = RowChanges(self._catalog)
         load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
+        self._dependencies = Dependencies(self._catalog)
 
     def run(self, keyring: Keyring | None, needed: GtidSet) -> Script:
         """Analyze the binlog pieces that contain any of the `needed` transactions."""
@@ -100,6 +103,10 @@ class _Pass:
         script.conflicts = list({conflict.subject: conflict for conflict in reversed(conflicts)}.values())[::-1]
         script.after = [*self._statements.accounts.cleanup(), *self._catalog.cleanup()]
         script.tables = self._catalog.expected()
+        copy = self._catalog.copy
+        script.definitions = {name: copy[name].copy for name in script.tables if not copy[name].is_view}
+        script.triggers = {name: copy[name].triggers for name in script.definitions}
+        script.lacking = self._dependencies.lacking()
         return script
 
     def _transaction(self, transaction: Transaction, piece: int, number: int, reader: BinlogReader) -> None:
@@ -119,13 +126,15 @@ class _Pass:
             elif code in ROW_EVENTS:
                 layout, route = tables[event.data[TABLE_ID]]
                 step = Step(gtid, Position(piece, number, index), skipped)
-                if ROW_EVENTS[code] == "delete" and self._plan.backup.exclude and not skipped:
+                if ROW_EVENTS[code] == "delete" and (self._plan.backup.exclude or self._plan.only) and not skipped:
                     self._rows.delete_rows(step, event, layout)
+                self._dependencies.note_rows(event, layout)
                 if skipped or route.inspect:
                     self._rows.change_rows(step, event, layout, route, checksum_bytes)
             elif code == QUERY and not is_begin(event, checksum_bytes):
                 step = Step(gtid, Position(piece, number, index), skipped)
                 rewrite = self._statements.follow(step, read_query(event, checksum_bytes), refused=refusal is not None)
+                self._dependencies.note_keys()
                 if rewrite is not None and not skipped:
                     self._script.edit(step.position, rewrite)
 

@@ -56,6 +56,7 @@ def _table(plan: TablePlan, invisible_key: bool) -> Table:
     statement = parse(ddl_reader.create_table(plan.ddl) or "", plan.meta.schema)
     definition = create_definition(statement)
     table = Table(Name(plan.meta.schema, plan.meta.table), definition, definition)
+    table.triggers = {name.lower() for name in plan.meta.triggers}
     options = statement.body.rest()
     if options.skip_to("AUTO_INCREMENT") and options.accept("="):
         table.next_id = int(options.take().value)

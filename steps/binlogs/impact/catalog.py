@@ -43,6 +43,7 @@ class Table:
         rearranged: Whether row events were mapped to different columns, so that the result depends on `copy`.
         cause: The reason why the table differs from the source in ways that the user did not request.
         replaces: Whether the table took the name of a table that still exists in the copy.
+        triggers: The lowercase names of its triggers in the copy.
     """
 
     origin: object
@@ -59,6 +60,7 @@ class Table:
     rearranged: bool = False
     cause: Cause | None = None
     replaces: bool = False
+    triggers: set[str] = field(default_factory=set)
 
     def conflict(self, gtid: Gtid, reason: str) -> None:
         """Record that a transaction cannot be applied as it ran on the source. `reason` is appended to its GTID."""
@@ -96,11 +98,15 @@ class Catalog:
         schemas: The default character set of each schema in the copy, or an empty string if it is unknown.
         source_charsets: The source's default character set of each schema that a skipped statement created or altered.
         gone: Excluded names that the source has dropped or renamed.
+        only: See `RecoveryPlan.only`.
         version: Incremented whenever a statement may have changed a name or a definition.
     """
 
-    def __init__(self, exclude: tuple[str, ...], hints: Hints, script: Script) -> None:
+    def __init__(
+        self, exclude: tuple[str, ...], hints: Hints, script: Script, only: frozenset[Name] = frozenset()
+    ) -> None:
         self.hints, self.script = hints, script
+        self.only = only
         self.source: dict[Name, Table] = {}
         self.copy: dict[Name, Table] = {}
         self.schemas = {"mysql": ""}
@@ -114,6 +120,8 @@ class Catalog:
 
     def wants(self, name: Name) -> bool:
         """Return whether a table or schema is included in the recovery."""
+        if self.only and name.table and name not in self.only:
+            return False
         if name.schema == "mysql" or name.schema in OWN_SCHEMAS:
             return name.schema == "mysql"
         return self._selection.table(*name) if name.table else self._selection.schema(name.schema)

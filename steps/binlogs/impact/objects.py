@@ -124,6 +124,12 @@ class Objects:
         """Analyze CREATE or DROP TRIGGER."""
         catalog, table = self._catalog, statement.table
         if table is None or catalog.follows(table):
+            trigger = statement.names[0]
+            for name, found in () if step.skipped else catalog.copy.items():
+                if name == table:
+                    found.triggers.add(trigger.table.lower())
+                elif table is None and name.schema == trigger.schema:
+                    found.triggers.discard(trigger.table.lower())
             return self._existence.follow(step, statement, self._missing_schema(statement.names[0]))
         if not step.skipped:
             catalog.source[table].conflict(step.gtid, f"creates a trigger, but {catalog.why_not_followed(table)}")

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from steps.binlogs.sql.definition import Definition
 from steps.binlogs.sql.tokens import Name
 from steps.mysql.gtid import Gtid, GtidSet
 
@@ -95,6 +96,9 @@ class Script:
         after: Idempotent statements to run after the last transaction.
         tables: The tables and views that the copy must have after the replay, with column names for those whose
             rows are rearranged.
+        definitions: The definition of each table after the replay, or None if it is unknown. Views are not listed.
+        triggers: The lowercase trigger names of each table after the replay.
+        lacking: Further tables that a plan with `only` needs for a correct result.
     """
 
     rules: dict[Name, list[tuple[Position, RowRule]]] = field(default_factory=dict)
@@ -103,6 +107,9 @@ class Script:
     after: list[str] = field(default_factory=list)
     conflicts: list[Conflict] = field(default_factory=list)
     tables: dict[Name, list[str]] = field(default_factory=dict)
+    definitions: dict[Name, Definition | None] = field(default_factory=dict)
+    triggers: dict[Name, set[str]] = field(default_factory=dict)
+    lacking: set[Name] = field(default_factory=set)
 
     @property
     def conflicting(self) -> GtidSet:

@@ -16,6 +16,7 @@ from steps.binlogs.sql.tokens import Name
 
 _TRANSACTION_CONTROL = frozenset({"BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "XA"})
 _NAMING = ("CREATE", "DROP", "RENAME")
+_ABOUT_TABLES = ("TABLE", "INDEX", "TRIGGER", "SCHEMA", "TABLESPACE")
 _TABLE_STATEMENTS: dict[tuple[str, str], Callable[[Catalog, Step, Statement], Rewrite | None]] = {
     ("CREATE", "TABLE"): table_names.create_table,
     ("CREATE", "VIEW"): table_names.create_view,
@@ -63,6 +64,8 @@ class Statements:
 
     def _follow(self, step: Step, query: Query, statement: Statement) -> Rewrite | None:
         catalog, kind = self._catalog, statement.kind
+        if catalog.only and kind not in _ABOUT_TABLES:
+            return OMIT
         if kind == "INDEX":
             statement = table_changes.as_alter_table(statement, query.sql_mode)
         if follow := _TABLE_STATEMENTS.get((statement.verb, statement.kind)):

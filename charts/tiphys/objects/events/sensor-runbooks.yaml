@@ -210,6 +210,29 @@ spec:
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "prune-backups-" .. tostring(keys[1]) or ""
           return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["dry-run"]="boolean"})
+    - name: recover-table
+      eventName: recover-table
+      eventSourceName: runbooks
+      filters:
+        script: |
+          local rules = {
+            {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="at most 28 characters (lowercase letters, digits and '-'), for example orders-db"},
+            {name="tables", kind="text", required=true, alphabet="A-Za-z0-9%_%.%,%*%?%$%`%-", first="A-Za-z0-9%_%.%,%*%?%$%`%-", last="A-Za-z0-9%_%.%,%*%?%$%`%-", form="patterns", longest=1000, pattern="at most 1000 characters (letters, digits and '_' '.' ',' '*' '?' '$' '`' '-'), for example shop.*,crm"},
+            {name="until", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%:%.%,%+%/%_%=%@%(%)% %-", first="A-Za-z0-9%:%.%,%+%/%_%=%@%(%)% %-", last="A-Za-z0-9%:%.%,%+%/%_%=%@%(%)% %-", longest=100, pattern="at most 100 characters (letters, digits, spaces and ':' '.' ',' '+' '/' '_' '=' '@' '(' ')' '-')"},
+            {name="until-gtid", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%:%,% %-", first="A-Za-z0-9%_%:%,% %-", last="A-Za-z0-9%_%:%,% %-", form="gtids", longest=4000, pattern="at most 4000 characters (letters, digits, spaces and '_' ':' ',' '-'), for example 3e11fa47-71ca-11e1-9e33-c80aa9429562:42"},
+            {name="before-gtid", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%:%,% %-", first="A-Za-z0-9%_%:%,% %-", last="A-Za-z0-9%_%:%,% %-", form="gtids", longest=4000, pattern="at most 4000 characters (letters, digits, spaces and '_' ':' ',' '-'), for example 3e11fa47-71ca-11e1-9e33-c80aa9429562:42"},
+            {name="skip-gtid", kind="text", may_be_empty=true, alphabet="A-Za-z0-9%_%:%,% %-", first="A-Za-z0-9%_%:%,% %-", last="A-Za-z0-9%_%:%,% %-", form="gtids", longest=4000, pattern="at most 4000 characters (letters, digits, spaces and '_' ':' ',' '-'), for example 3e11fa47-71ca-11e1-9e33-c80aa9429562:42"},
+            {name="backup", kind="text", required=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="at most 63 characters (lowercase letters, digits and '.' '-'), for example orders-db-0"},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
+          }
+          local passed
+          passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
+          return passed
+      transform:
+        script: |
+          local keys = event.header["Idempotency-Key"]
+          event.run = keys and "recover-table-" .. tostring(keys[1]) or ""
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["tables"]="patterns", ["until"]="", ["until-gtid"]="gtids", ["before-gtid"]="gtids", ["skip-gtid"]="gtids", ["backup"]="", ["dry-run"]="boolean"})
     - name: restore
       eventName: restore
       eventSourceName: runbooks
@@ -568,6 +591,13 @@ spec:
 
             function forms.names(text)
               return (list(text):gsub("[^.,]+", function(name) return name:match("^`([^`]+)`$") or name end))
+            end
+
+            function forms.patterns(text)
+              for quoted in text:gmatch("`[^`]*`") do
+                if quoted:find("%s") then return text end
+              end
+              return list(text)
             end
 
             function forms.duration(text)
@@ -1592,6 +1622,113 @@ spec:
                     - name: dry-run
                 workflowTemplateRef:
                   name: prune-backups
+    - atLeastOnce: true
+      dlqTrigger:
+        atLeastOnce: true
+        retryStrategy:
+          duration: "1s"
+          factor: 2
+          steps: 10
+        template:
+          name: undelivered-recover-table
+          conditions: recover-table
+          k8s:
+            operation: create
+            parameters:
+              - dest: data.workflow
+                src:
+                  dataKey: run
+                  dependencyName: recover-table
+              - dest: data.parameters
+                src:
+                  dataKey: body
+                  dependencyName: recover-table
+            source:
+              resource:
+                apiVersion: v1
+                kind: ConfigMap
+                metadata:
+                  generateName: undelivered-
+                  labels:
+                    tiphys.dev/undelivered: webhook
+                data:
+                  defaults: '{"until": "", "until-gtid": "", "before-gtid": "", "skip-gtid": "", "dry-run": "false"}'
+                  template: recover-table
+      rateLimit:
+        requestsPerUnit: 5
+        unit: Second
+      retryStrategy:
+        duration: "500ms"
+        factor: 2
+        steps: 3
+      template:
+        name: recover-table
+        conditions: recover-table
+        k8s:
+          operation: create
+          parameters:
+            - dest: spec.arguments.parameters.0.value
+              src:
+                dataKey: body.cluster
+                dependencyName: recover-table
+            - dest: spec.arguments.parameters.1.value
+              src:
+                dataKey: body.tables
+                dependencyName: recover-table
+            - dest: spec.arguments.parameters.2.value
+              src:
+                dataKey: body.until
+                dependencyName: recover-table
+                value: ''
+            - dest: spec.arguments.parameters.3.value
+              src:
+                dataKey: body.until-gtid
+                dependencyName: recover-table
+                value: ''
+            - dest: spec.arguments.parameters.4.value
+              src:
+                dataKey: body.before-gtid
+                dependencyName: recover-table
+                value: ''
+            - dest: spec.arguments.parameters.5.value
+              src:
+                dataKey: body.skip-gtid
+                dependencyName: recover-table
+                value: ''
+            - dest: spec.arguments.parameters.6.value
+              src:
+                dataKey: body.backup
+                dependencyName: recover-table
+            - dest: spec.arguments.parameters.7.value
+              src:
+                dataKey: body.dry-run
+                dependencyName: recover-table
+                value: "false"
+            - dest: metadata.name
+              src:
+                dataKey: run
+                dependencyName: recover-table
+          source:
+            resource:
+              apiVersion: argoproj.io/v1alpha1
+              kind: Workflow
+              metadata:
+                generateName: recover-table-
+                labels:
+                  tiphys.dev/trigger: webhook
+              spec:
+                arguments:
+                  parameters:
+                    - name: cluster
+                    - name: tables
+                    - name: until
+                    - name: until-gtid
+                    - name: before-gtid
+                    - name: skip-gtid
+                    - name: backup
+                    - name: dry-run
+                workflowTemplateRef:
+                  name: recover-table
     - atLeastOnce: true
       dlqTrigger:
         atLeastOnce: true

@@ -77,6 +77,15 @@ data:
   prune-backups: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "dry-run", "default": "true", "enum": ["true", "false"], "kind": "boolean"}
+  recover-table: |
+    {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
+    {"name": "tables", "kind": "text", "text": {"name": "patterns of schemas and tables, separated by commas", "alphabet": "A-Za-z0-9_.,*?$`-", "max_length": 1000, "first": "A-Za-z0-9_.,*?$`-", "last": "A-Za-z0-9_.,*?$`-", "form": "patterns", "example": "shop.*,crm"}}
+    {"name": "until", "default": "", "kind": "text", "text": {"name": "a time such as 2026-12-18T10:00:00+09:00, or latest", "alphabet": "A-Za-z0-9:.,+/_=@() -", "max_length": 100, "first": "A-Za-z0-9:.,+/_=@() -", "last": "A-Za-z0-9:.,+/_=@() -", "form": "", "example": ""}}
+    {"name": "until-gtid", "default": "", "kind": "text", "text": {"name": "a GTID such as UUID:42", "alphabet": "A-Za-z0-9_:, -", "max_length": 4000, "first": "A-Za-z0-9_:, -", "last": "A-Za-z0-9_:, -", "form": "gtids", "example": "3e11fa47-71ca-11e1-9e33-c80aa9429562:42"}}
+    {"name": "before-gtid", "default": "", "kind": "text", "text": {"name": "a GTID such as UUID:42", "alphabet": "A-Za-z0-9_:, -", "max_length": 4000, "first": "A-Za-z0-9_:, -", "last": "A-Za-z0-9_:, -", "form": "gtids", "example": "3e11fa47-71ca-11e1-9e33-c80aa9429562:42"}}
+    {"name": "skip-gtid", "default": "", "kind": "text", "text": {"name": "a GTID such as UUID:42", "alphabet": "A-Za-z0-9_:, -", "max_length": 4000, "first": "A-Za-z0-9_:, -", "last": "A-Za-z0-9_:, -", "form": "gtids", "example": "3e11fa47-71ca-11e1-9e33-c80aa9429562:42"}}
+    {"name": "backup", "kind": "text", "text": {"name": "a Kubernetes name", "alphabet": "a-z0-9.-", "max_length": 63, "first": "a-z0-9", "last": "a-z0-9", "form": "", "example": "orders-db-0"}}
+    {"name": "dry-run", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
   restore: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "backup", "kind": "text", "text": {"name": "a backup name", "alphabet": "a-z0-9.-", "max_length": 63, "first": "a-z0-9", "last": "a-z0-9", "form": "", "example": ""}}

@@ -117,6 +117,14 @@ spec:
       maxPayloadSize: 65536
       method: POST
       port: "12000"
+    recover-table:
+      authSecret:
+        name: '@WEBHOOK_SECRET@'
+        key: token
+      endpoint: /recover-table
+      maxPayloadSize: 65536
+      method: POST
+      port: "12000"
     restore:
       authSecret:
         name: '@WEBHOOK_SECRET@'

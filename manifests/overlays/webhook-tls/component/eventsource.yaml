@@ -105,6 +105,16 @@ spec:
       serverKeySecret:
         name: tiphys-webhook-tls
         key: tls.key
+    recover-table:
+      endpoint: /recover-table
+      method: POST
+      port: "12000"
+      serverCertSecret:
+        name: tiphys-webhook-tls
+        key: tls.crt
+      serverKeySecret:
+        name: tiphys-webhook-tls
+        key: tls.key
     restore:
       endpoint: /restore
       method: POST

@@ -1,0 +1,883 @@
+# Rendered by `tiphys render` from the source of manifests/base; do not change this file.
+apiVersion: argoproj.io/v1alpha1
+kind: WorkflowTemplate
+metadata:
+  name: recover-table
+  annotations:
+    tiphys.dev/about: |
+      Recovers tables to a point in time while the cluster stays in use. It loads only the necessary tables of a backup into
+      a scratch server, replays the binlog archive, and copies the tables to a new schema named `SCHEMA__recovered_ID`. The
+      copy is checked against the scratch server, which is always removed.
+
+      With `replace`, the tables are swapped in atomically with their triggers and foreign keys, even if they were dropped.
+      The old tables are kept and compared. A production cluster then needs an approval. `dry-run` shows the plan.
+    workflows.argoproj.io/description: Brings tables back as of a point in time.
+    workflows.argoproj.io/title: Recover tables
+  labels:
+    app.kubernetes.io/part-of: tiphys
+  namespace: '@NAMESPACE@'
+spec:
+  activeDeadlineSeconds: 315360000
+  arguments:
+    parameters:
+      - name: cluster
+        description: Name of the InnoDBCluster.
+      - name: tables
+        description: Tables to recover (schema.table) with their names at the target, separated by commas; * and ? are wildcards. Put names that contain a dot in backticks.
+      - name: until
+        description: Replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). Use latest to replay the whole archive. backup=latest then selects the newest backup before the target, or a more complete one that is up to a week older.
+        value: ''
+      - name: until-gtid
+        description: Replay the binlog archive, and stop just after this transaction.
+        value: ''
+      - name: before-gtid
+        description: Replay the binlog archive, and stop just before this transaction.
+        value: ''
+      - name: skip-gtid
+        description: Replay the binlog archive without these transactions (a GTID set).
+        value: ''
+      - name: backup
+        description: Name of the backup to start from, or latest for the newest one before the target.
+        value: latest
+      - name: replace
+        description: Swap the recovered tables in, instead of copying them to a side schema. The old tables are kept in schemas named SCHEMA__before_ID. Cannot be set through a webhook.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+  artifactGC:
+    strategy: Never
+  entrypoint: recover
+  metrics:
+    prometheus:
+      - name: tiphys_runs_total
+        counter:
+          value: "1"
+        help: Runs that came to an end.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: recover-table
+          - key: phase
+            value: '{{status}}'
+      - name: tiphys_run_timestamp_seconds
+        gauge:
+          realtime: false
+          value: '{{=status == '''' ? '''' : string(now().Unix())}}'
+        help: End of the last run with this phase, as a Unix timestamp.
+        labels:
+          - key: cluster_namespace
+            value: '{{workflow.namespace}}'
+          - key: cluster
+            value: '{{workflow.parameters.cluster}}'
+          - key: runbook
+            value: recover-table
+          - key: phase
+            value: '{{status}}'
+  onExit: afterwards
+  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  securityContext:
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  serviceAccountName: tiphys-verifications
+  synchronization:
+    mutexes:
+      - name: recover-{{workflow.parameters.cluster}}
+    semaphores:
+      - configMapKeyRef:
+          name: tiphys-settings
+          key: max-concurrent-runs
+  templates:
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: recover-preflight
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--tables={{inputs.parameters.tables}}"
+          - "--until={{inputs.parameters.until}}"
+          - "--until-gtid={{inputs.parameters.until-gtid}}"
+          - "--before-gtid={{inputs.parameters.before-gtid}}"
+          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--backup={{inputs.parameters.backup}}"
+          - "--replace={{inputs.parameters.replace}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - recover-preflight
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: bucket
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: previous
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: tables
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: backup
+          - name: replace
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: go
+            description: Whether the recovery continues. False for a dry run.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/go
+          - name: needs-approval
+            description: Whether the run replaces tables of a production cluster.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/needs-approval
+          - name: request
+            description: The tables and transactions to recover, encoded for the next step.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/request
+          - name: plan
+            description: What the run loads, replays and changes.
+            globalName: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: recover-table
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--until={{inputs.parameters.until}}"
+          - "--until-gtid={{inputs.parameters.until-gtid}}"
+          - "--before-gtid={{inputs.parameters.before-gtid}}"
+          - "--skip-gtid={{inputs.parameters.skip-gtid}}"
+          - "--replace={{inputs.parameters.replace}}"
+          - "--request={{inputs.parameters.request}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - recover-table
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: bucket
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: previous
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "250m"
+            memory: "320Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: replace
+          - name: request
+      outputs:
+        parameters:
+          - name: verdict
+            description: 'Result of the recovery: complete, or incomplete if an object is missing or a foreign key is violated.'
+            globalName: verdict
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/verdict
+          - name: schema
+            description: Schemas with the recovered tables, separated by commas. With replace, the schemas with the old tables.
+            globalName: schema
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/schema
+          - name: summary
+            description: Row counts, differences, and the SQL to compare, merge and drop.
+            globalName: summary
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/summary
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: recover-remove
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - recover-remove
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: bucket
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: previous
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "30m"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Replace the live tables, as the output `plan` describes?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: afterwards
+      steps:
+        - - name: recover-remove
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+            template: recover-remove
+            when: '{{workflow.parameters.dry-run}} != true'
+        - - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
+    - name: recover
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: recover-preflight
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: tables
+                  value: '{{workflow.parameters.tables}}'
+                - name: until
+                  value: '{{workflow.parameters.until}}'
+                - name: until-gtid
+                  value: '{{workflow.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{workflow.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{workflow.parameters.skip-gtid}}'
+                - name: backup
+                  value: '{{workflow.parameters.backup}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+            template: recover-preflight
+        - - name: approval
+            template: approval
+            when: '{{steps.recover-preflight.outputs.parameters.needs-approval}} == true'
+        - - name: recover-table
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: until
+                  value: '{{workflow.parameters.until}}'
+                - name: until-gtid
+                  value: '{{workflow.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{workflow.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{workflow.parameters.skip-gtid}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+                - name: request
+                  value: '{{steps.recover-preflight.outputs.parameters.request}}'
+            template: recover-table
+            when: '{{steps.recover-preflight.outputs.parameters.go}} == true'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: tiphys-notify
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--namespace={{workflow.namespace}}"
+          - "--workflow={{workflow.name}}"
+        command:
+          - step
+          - notify
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: TIPHYS_WORKFLOW_STATUS
+            value: '{{workflow.status}}'
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      serviceAccountName: tiphys-notify
+      timeout: "120s"
+  volumes:
+    - name: tiphys-scratch
+      emptyDir: {}
+  workflowMetadata:
+    annotations:
+      workflows.argoproj.io/title: 'Recover tables: {{workflow.parameters.cluster}}'
