@@ -72,6 +72,9 @@ def test_mistyped_table_matches_nothing_and_latin1_statements_are_found(shop):
         *("recover-table", "-p", f"cluster={shop.name}", "-p", "tables=fmt.café"),
         *("-p", f"before-gtid={truncate}", "--wait"),
     ]
+    commands = run(shop, "binlogs list", "--table", "fmt.*", "--kind", "truncate", "--json")["commands"]
+    endings = [" -p replace=true -p dry-run=true --wait", " -p replace=true --wait", " --wait"]
+    assert [command.partition(f"before-gtid={truncate}")[2] for command in commands] == endings
 
 
 def test_keys_of_each_type_match_before_and_after_images(shop):

@@ -64,11 +64,15 @@ def remedies(
         if len(summaries) == 1 and summaries[0].incomplete:
             reason = "The row images are incomplete, so the changes cannot be undone. "
         names = tables.pop() if len(tables) == 1 else "SCHEMA.TABLE"
-        text = (
-            f"{reason}To recover the tables as they were before {subject} into a side schema, run this command. "
-            "Add -p replace=true to replace the live tables."
-        )
-        found.append(Remedy(text, submit("recover-table", f"tables={names}", f"before-gtid={gtid}")))
+        for text, more in (
+            (
+                f"{reason}To preview putting the tables back as they were before {subject}:",
+                ("replace=true", "dry-run=true"),
+            ),
+            ("To put them back (live tables are moved aside, with their later changes):", ("replace=true",)),
+            ("To copy them into a side schema instead, without changing a live table:", ()),
+        ):
+            found.append(Remedy(text, submit("recover-table", f"tables={names}", f"before-gtid={gtid}", *more)))
     if any(map(_can_be_undone, summaries)):
         if with_fallback:
             names = _tables_to_recover(replace(summaries[0], incomplete=True))
