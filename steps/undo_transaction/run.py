@@ -39,28 +39,37 @@ def undo(cluster: Cluster, request: Request, folder: Path) -> Result:
     Raises:
         Temporary: The primary or the bucket stayed unavailable. Calling this again resumes the undo.
     """
-    deadline = polling.now() + FAILOVER_SECONDS
+    deadline, undone = polling.now() + FAILOVER_SECONDS, 0
     while True:
         for _ in (wait := polling.poll_until(deadline, interval=1.0)):
-            attempt = _Attempt(cluster, request, folder / CONFLICTS_FILE)
+            attempt = _Attempt(cluster, request, folder / CONFLICTS_FILE, undone)
             try:
                 return attempt.run()
             except Temporary as error:
                 if request.should_stop() or (wait.expired and not attempt.has_committed):
                     raise
                 log("undo-interrupted", reason=str(error))
+            undone = attempt.undone
             if attempt.has_committed:
                 deadline = polling.now() + FAILOVER_SECONDS
                 break
 
 
 class _Attempt:
-    """One plan and its batches on one primary."""
+    """One plan and its batches on one primary.
 
-    def __init__(self, cluster: Cluster, request: Request, conflicts: Path) -> None:
+    Args:
+        undone: Rows that earlier attempts have changed. They are reported if this one cannot read the binary log.
+    """
+
+    def __init__(self, cluster: Cluster, request: Request, conflicts: Path, undone: int) -> None:
         self._cluster, self._request, self._conflicts = cluster, request, conflicts
-        self._result = Result(cluster.name, request.gtids)
+        self._result = Result(cluster.name, request.gtids, undone=undone)
         self.has_committed = False
+
+    @property
+    def undone(self) -> int:
+        return self._result.undone
 
     def run(self) -> Result:
         cluster, request, result = self._cluster, self._request, self._result
@@ -193,6 +202,7 @@ class _Attempt:
 
         def committed(batch: Sequence[Change]) -> None:
             self.has_committed = True
+            self._result.undone += len(batch)
             for change in batch:
                 self._tables[change.table].undone += 1
             bar.advance(len(batch))

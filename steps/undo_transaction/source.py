@@ -60,6 +60,10 @@ def find_extent(
             raise Refused.because([f"{problem}. {advice}. Otherwise use recover-table"])
     if early := wanted & extent.first.before:
         raise Refused.because([f"{early} is older than the binlog archive. Use recover-table with a backup"])
+    if purged := logs[0].purged - extent.last.known:
+        problem = f"the primary has purged {purged}, which is not archived, so the changes until now are unknown"
+        advice = "If `tiphys binlogs status` shows no gap after the archiver has caught up, try again"
+        raise Refused.because([f"{problem}. {advice}. Otherwise use recover-table"])
     return extent
 
 

@@ -5,13 +5,15 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from binlog_help import purge, sql
-from mysql_group import GROUP, ROOT
+from backup_server import test_address
+from binlog_help import Archived, purge, sql
+from mysql_group import GROUP, ROOT, SETTINGS, mysql_group
 from undo_cases import CASES, ITEMS, family, typed
 from undo_help import run_undo, work_tables
 
 from steps.binlogs.archive import Archive
 from steps.binlogs.documents import Fork
+from steps.errors import Temporary
 from steps.mysql.connection import query, session
 from steps.mysql.gtid import GtidSet
 from steps.undo_transaction.report import write_reports
@@ -200,6 +202,24 @@ def test_cascades_are_undone_if_logged_and_refused_otherwise(source, action, mis
     assert result.verdict == "refused" and "may have cascaded" in result.problem and "recover-table" in result.problem
 
 
+@soak
+def test_native_foreign_keys_refuse_cascades_but_not_other_changes(archive_bucket, tmp_path_factory, monkeypatch):
+    monkeypatch.setattr("mysql_group.SETTINGS", f"{SETTINGS}loose_innodb_native_foreign_keys=ON\n")
+    with mysql_group(tmp_path_factory.mktemp("native"), [test_address(96, 87)]) as servers:
+        if not sql(servers[0], "SHOW VARIABLES LIKE 'innodb_native_foreign_keys'"):
+            pytest.skip("innodb_native_foreign_keys needs MySQL 9.6")
+        source = Archived(servers, archive_bucket)
+        source.commit("CREATE SCHEMA app")
+        setup = family("ON DELETE CASCADE ON UPDATE CASCADE")
+        assert_undone_and_redone(source, setup, ["UPDATE p SET v = 1", "DELETE FROM c WHERE id = 1"])
+        for mistake in ("UPDATE p SET id = 9 WHERE id = 2", "DELETE FROM p"):
+            gtids = commit(source, mistake)
+            live = state(source)
+            result = run_undo(source, gtids)
+            assert result.verdict == "refused" and "innodb_native_foreign_keys" in result.problem
+            assert "recover-table" in result.problem and state(source) == live
+
+
 REFUSALS = {
     "ddl": (["TRUNCATE t"], [], "is a statement (TRUNCATE TABLE)"),
     "altered": (["DELETE FROM t"], ["ALTER TABLE t MODIFY u INT UNSIGNED"], "app.t was altered since"),
@@ -247,6 +267,42 @@ def test_gtids_outside_the_current_history_are_refused(source):
     assert f"set history={history.id}" in run_undo(source, gtids).problem
     assert "Use recover-table" in run_undo(source, gtids, history=ended.id).problem
     assert run_undo(source, gtids, history=history.id).verdict == "undone"
+
+
+def test_gap_refuses_the_transactions_before_and_in_it_but_not_those_after_it(source):
+    commit(source, *ITEMS)
+    before_gap = commit(source, "DELETE FROM t WHERE id = 1")
+    source.catch_up()
+    lost = commit(source, "DELETE FROM t WHERE id = 2")
+    purge(source.primary)
+    expected = state(source)
+    after_gap = commit(source, "DELETE FROM t WHERE id = 3")
+    live = state(source)
+    for is_recorded in (False, True):
+        if is_recorded:
+            source.catch_up()
+        assert bool(source.archive.extent().last.gaps) == is_recorded
+        for gtids in (before_gap, lost):
+            result = run_undo(source, gtids)
+            assert result.verdict == "refused" and str(lost) in result.problem and "recover-table" in result.problem
+            assert state(source) == live and not work_tables(source.primary)
+    assert run_undo(source, after_gap).verdict == "undone" and state(source) == expected
+
+
+def test_gap_after_an_interruption_ends_as_incomplete_instead_of_refused(source):
+    commit(source, *ITEMS)
+    gtids, interrupted = commit(source, "DELETE FROM t"), []
+
+    def interrupt():
+        if not interrupted and sql(source.primary, "TABLE app.t"):
+            interrupted.append(True)
+            purge(source.primary)
+            raise Temporary("The connection was lost.")
+        return ""
+
+    result = run_undo(source, gtids, batch_rows=1, should_stop=interrupt)
+    assert (result.verdict, result.rows, len(sql(source.primary, "TABLE app.t"))) == ("incomplete", 1, 1)
+    assert "has purged" in result.problem and "nothing was changed" not in result.sentence
 
 
 @pytest.mark.parametrize("kind, key", [("INT", -5), pytest.param("BIGINT UNSIGNED", 2**64 - 1, marks=soak)])
