@@ -90,4 +90,4 @@ def test_transaction_with_other_columns_statement_or_size_is_unusual(difference)
 )
 def test_destructive_ddl_gets_a_recover_command(sql, parameter):
     summary = Summary(Gtid("u", 1), NOW, "h", {Change("ddl"): None}, damaged=damaged_tables(sql, "db"))
-    assert [remedy.words[2] for remedy in remedies([summary], "c", [])] == [parameter] * bool(parameter)
+    assert [remedy.words[2] for remedy in remedies([summary], "c", [])] == [parameter] * 3 * bool(parameter)
