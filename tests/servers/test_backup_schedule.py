@@ -271,7 +271,8 @@ def test_template_accounts_exist_and_can_write_results_and_list_clusters(templat
         name = template["metadata"]["name"]
         account = template["spec"]["serviceAccountName"]
         assert may(account, "POST", "/apis/argoproj.io/v1alpha1/namespaces/x/workflowtaskresults"), name
-        assert may(account, "GET", "/apis/mysql.oracle.com/v2/namespaces/x/innodbclusters"), name
+        lists_clusters = may(account, "GET", "/apis/mysql.oracle.com/v2/namespaces/x/innodbclusters")
+        assert lists_clusters == (name != "notify-test"), name
 
 
 def test_backup_accounts_cannot_change_a_cluster() -> None:
@@ -315,7 +316,7 @@ def test_scheduled_backup_waits_for_the_run_that_holds_the_cluster_mutex(holder:
 
 
 def test_every_template_that_changes_a_cluster_holds_its_lock(templates: list[dict[str, Any]]) -> None:
-    free = {"check-cluster", "verify-backup"}
+    free = {"check-cluster", "verify-backup", "incident-report", "notify-test", "dispatch-failure"}
     free |= {"reap-once", "check-all-clusters-once", "schedule-binlogs-once", "start-for-clusters"}
     # These templates have their own mutex. Holding the cluster mutex would deadlock with a child run that needs it.
     own = {
@@ -323,12 +324,14 @@ def test_every_template_that_changes_a_cluster_holds_its_lock(templates: list[di
         "game-day": "game-day-{{workflow.parameters.cluster}}",
         "prune-backups": "prune-backups-{{workflow.parameters.cluster}}",
         "start-game-days": "start-game-days",
+        "dispatch-alerts": "dispatch-alerts",
+        "recover-table": "recover-{{workflow.parameters.cluster}}",  # It takes the cluster lock only for its swap.
     }
     for manifest in templates:
         name = manifest["metadata"]["name"]
         if name not in free:
             # set-topology can wait for a lifetime to expire, so only its container steps hold the mutex.
-            steps = [each for each in manifest["spec"]["templates"] if "container" in each]
+            steps = [t for t in manifest["spec"]["templates"] if "container" in t and t["name"] != "tiphys-notify"]
             holders = steps if name == "set-topology" else [manifest["spec"]]
             for holder in holders:
                 locks = holder["synchronization"]["mutexes"]
