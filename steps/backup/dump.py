@@ -121,7 +121,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
             manifest = _manifest(writer, moment, order, catalog, names)
-            _check_objects(bucket, prefix, manifest)
+            check_objects(bucket, prefix, manifest)
             if sealed:
                 writer.end(manifest)
         except BaseException:
@@ -386,7 +386,7 @@ def _manifest(
     return manifest
 
 
-def _check_objects(bucket: Bucket, prefix: str, manifest: Manifest) -> None:
+def check_objects(bucket: Bucket, prefix: str, manifest: Manifest) -> None:
     """Raise Temporary if a file in the manifest is missing from the bucket or has the wrong size."""
     sizes = bucket.keys(prefix)
     wrong = [name for name, file in manifest.files.items() if sizes.get(prefix + name) != file.size]

@@ -1,4 +1,4 @@
-"""The backup step, which writes a consistent dump of a cluster to S3 in MySQL Shell's format."""
+"""The backup step, which writes a consistent dump in MySQL Shell's format, or a physical backup, to S3."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ import click
 from steps.backup import operator_backup
 from steps.backup.dump import DumpOptions, write_backup
 from steps.backup.memory import plan_memory
+from steps.backup.physical import PhysicalOptions, require_key, write_physical_backup
 from steps.backup.rate_limit import RateLimiter
 from steps.backup.snapshot import LOCK_TIMEOUT_SECONDS, take_snapshot
 from steps.binlogs.divergence import compare_members
@@ -20,7 +21,7 @@ from steps.declare import option, parameter, step, target_options
 from steps.dumps.encryption import Keyring
 from steps.dumps.histograms import read_histograms
 from steps.dumps.leases import read_lease
-from steps.dumps.manifest import Manifest
+from steps.dumps.manifest import PHYSICAL, Manifest
 from steps.dumps.name_pattern import split_patterns
 from steps.dumps.row_reader import SESSION_SQL
 from steps.dumps.server_schema import Selection, read_enabled_events
@@ -43,7 +44,7 @@ MEMORY_MIB = 256
 @dataclass(frozen=True)
 class BackupOutputs:
     backup: str = parameter("Name of the backup.", is_global=True)
-    rows: int = parameter("Number of rows.", is_global=True)
+    rows: int = parameter("Number of rows, or 0 for a physical backup.", is_global=True)
     bytes: int = parameter("Size in the bucket, in bytes.", is_global=True)
     seconds: float = parameter("Duration in seconds.", is_global=True)
     omitted: str = parameter("Broken views that were left out, separated by commas.", is_global=True)
@@ -62,10 +63,11 @@ class BackupOutputs:
 @option("--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that read rows.")
 @option(
     "--method",
-    type=click.Choice(["tiphys", "operator"]),
+    type=click.Choice(["tiphys", "operator", PHYSICAL]),
     default="tiphys",
     help="Backup method. With tiphys, this step writes the dump. With operator, Oracle's operator writes it "
-    "from a MySQLBackup, and this step reads it back to verify it.",
+    "from a MySQLBackup, and this step reads it back to verify it. With physical, this step stores an encrypted "
+    "copy of the InnoDB files, which restores much faster, but only whole and into the same MySQL series.",
 )
 @option(
     "--server",
@@ -123,12 +125,19 @@ def backup(
             "method=operator does not support server or rate-limit, because the operator controls the dump. Omit "
             "both parameters."
         )
+    if method == PHYSICAL and (split_patterns(include) or split_patterns(exclude)):
+        raise BadParameters(
+            "method=physical does not support include or exclude, because it copies the whole server. Omit both "
+            "parameters, or use method=tiphys."
+        )
     if allow_diverged and server in (None, "", "secondary"):
         raise BadParameters(
             "allow-diverged=true requires a specific member to read from. Set server to a pod name or to primary, "
             "and use method=tiphys."
         )
     keyring = Keyring.read(os.environ)
+    if method == PHYSICAL:
+        require_key(keyring, namespace)
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
@@ -171,6 +180,7 @@ def backup(
             lock_timeout=lock_timeout,
             memory=memory,
             cluster_spec=cluster_spec,
+            physical=method == PHYSICAL,
         )
     finally:
         bucket.close()
@@ -196,6 +206,7 @@ def back_up(
     lock_timeout: float = LOCK_TIMEOUT_SECONDS,
     memory: int = MEMORY_MIB,
     cluster_spec: dict[str, Any] | None = None,
+    physical: bool = False,
 ) -> tuple[Manifest, float]:
     """Back up a group with a known topology. Return the manifest and the duration in seconds.
 
@@ -209,6 +220,7 @@ def back_up(
         lock_timeout: Seconds to wait for running DDL.
         memory: Memory limit of the process, in MiB.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+        physical: Whether to write a physical backup, which ignores `selection`, `bytes_per_chunk` and `lock_timeout`.
 
     Raises:
         BadParameters: The memory limit is too small, or the server does not exist.
@@ -229,12 +241,33 @@ def back_up(
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
         query(connection, SESSION_SQL)
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
-        events = read_enabled_events(connection)
-        histograms = read_histograms(connection)
+        events = frozenset[tuple[str, str]]() if physical else read_enabled_events(connection)
+        histograms = {} if physical else read_histograms(connection)
         settings = read_settings(connection)
     source = choose_source(topology, queues, server)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
+    if physical:
+        if recovering := [member.pod for member in topology.members if member.state == "RECOVERING"]:
+            raise Temporary(
+                f"{recovering[0]} is RECOVERING and may need to clone {source.pod}. Wait until it is ONLINE."
+            )
+        if source is topology.primary:
+            log("primary-cloned", source=source.pod, meaning="the backup competes with clients and can delay DDL")
+        request = PhysicalOptions(
+            name,
+            topology.cluster,
+            namespace,
+            source.pod,
+            source.address,
+            require_key(keyring, namespace),
+            budget.readers,
+            rate_limit,
+            settings,
+            cluster_spec,
+        )
+        with read_lease(bucket, name):
+            return write_physical_backup(bucket, credentials, request), time.monotonic() - started
     options = DumpOptions(
         name,
         topology.cluster,

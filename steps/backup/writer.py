@@ -122,6 +122,11 @@ class BackupWriter:
         sealer = (lambda key: cipher.sealer(key.removeprefix(self.prefix))) if cipher else None
         return Upload(self.bucket, self.prefix + name, sealer)
 
+    def finish(self, upload: Upload, data_bytes: int) -> None:
+        """Complete an upload, and record the file with its uncompressed size."""
+        upload.finish()
+        self._record(upload.key.removeprefix(self.prefix), File(upload.size, upload.sha256, data_bytes=data_bytes))
+
     def end(self, manifest: Manifest) -> None:
         """Write ``tiphys.json``, which completes the backup. Raise ObjectExists if a different one already exists."""
         content = manifest.dump()

@@ -16,7 +16,7 @@ from typing import Any
 from steps.dumps.encryption import MAGIC
 from steps.dumps.json_head import head_of
 from steps.dumps.layout import DONE, FOLDER, INSTANCE, InvalidDump, backup_prefix, loads
-from steps.dumps.manifest import FORMAT, FORMATS, MANIFEST
+from steps.dumps.manifest import FORMAT, FORMATS, MANIFEST, PHYSICAL, NotADump, is_physical_manifest
 from steps.dumps.source import S3Source
 from steps.dumps.verifications import FAIL, PASS, VERIFICATIONS, Verification, latest_of, parse_time, read_verifications
 from steps.errors import BadParameters, StepError, Temporary
@@ -67,9 +67,9 @@ class Backup:
         begin: Time of the snapshot.
         rows: Total row count, or None if it was not recorded.
         size: Total size of all objects, in bytes.
-        method: Backup method: tiphys or operator.
+        method: Backup method: tiphys, operator or physical.
         encryption: Encryption parameters, or None if the backup is not encrypted.
-        gtid_executed: GTID set of the snapshot.
+        gtid_executed: GTID set of the snapshot. A physical backup has at least this set, and at most `gtid_after`.
         verification: Latest verification, or None if there is none.
         include: Include patterns, or empty if the backup was not limited.
         omitted: Broken views that were left out.
@@ -94,6 +94,11 @@ class Backup:
     omitted: tuple[str, ...] = ()
     verification_unreadable: bool = False
     unprefixed: bool = False
+    gtid_after: str = ""
+
+    @property
+    def physical(self) -> bool:
+        return self.method == PHYSICAL
 
     @property
     def selection(self) -> str:
@@ -158,9 +163,12 @@ class Catalog:
         """Return the finished backups of one cluster, newest snapshot first."""
         return [backup for backup in self.backups if (backup.cluster, backup.namespace) == (cluster, namespace)]
 
-    def latest(self, cluster: str, namespace: str) -> list[Backup]:
-        """Return a cluster's candidates for `latest`. Backups with `include` count only if there are no others."""
-        backups = self.of(cluster, namespace)
+    def latest(self, cluster: str, namespace: str, *, physical: bool = False) -> list[Backup]:
+        """Return a cluster's candidates for `latest`. Backups with `include` count only if there are no others.
+
+        Physical backups count only if `physical` is true.
+        """
+        backups = [backup for backup in self.of(cluster, namespace) if physical or not backup.physical]
         return [backup for backup in backups if not backup.include] or backups
 
 
@@ -281,7 +289,8 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
     Raises:
         InvalidDump: The manifest is damaged, has a newer format, or belongs to another backup.
     """
-    if document.get("format") not in FORMATS:
+    is_physical = is_physical_manifest(document)
+    if document.get("format") not in FORMATS and not is_physical:
         raise InvalidDump(f"{MANIFEST} has format {document.get('format')!r}, but Tiphys reads only up to {FORMAT}")
     if document.get("name") != name:
         raise InvalidDump(
@@ -297,7 +306,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             end=parse_time(str(document["end"])),
             rows=None if rows is None else int(rows),
             size=int(document["bytes"]),
-            method=str(document.get("method") or "tiphys"),
+            method=PHYSICAL if is_physical else str(document.get("method") or "tiphys"),
             encryption=document.get("encryption") or None,
             server_version=str(document["serverVersion"]),
             gtid_executed=str(document["gtidExecuted"]),
@@ -305,6 +314,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             include=tuple(str(item) for item in document.get("include") or ()),
             exclude=tuple(str(item) for item in document.get("exclude") or ()),
             omitted=tuple(str(item) for item in document.get("omitted") or ()),
+            gtid_after=str(document.get("gtidAfter") or ""),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error
@@ -355,11 +365,11 @@ def _origin(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str]:
     return BACKUP_NAME.fullmatch(name) is not None and backup_prefix(name) + DONE not in keys, ""
 
 
-def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str) -> S3Source:
+def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False) -> S3Source:
     """Return the source for a named backup, or for the cluster's newest backup if the name is ``latest``.
 
     ``latest`` selects the newest snapshot of the cluster in this namespace. Backups that were limited with `include`
-    are considered only if there are no others.
+    are considered only if there are no others. Unless `physical` is true, physical backups are skipped or refused.
 
     Raises:
         BadParameters: The backup does not exist.
@@ -369,8 +379,10 @@ def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str) -> S3
         catalog = read_catalog(bucket, leftovers=False)
         for name, reason in catalog.unreadable.items():
             log("backup-unreadable", backup=name, why=reason)
-        if candidates := catalog.latest(cluster, namespace):
+        if candidates := catalog.latest(cluster, namespace, physical=physical):
             return S3Source(bucket, backup_prefix(candidates[0].name))
+        if skipped := catalog.of(cluster, namespace):
+            raise NotADump(skipped[0].name)
         raise StepError(
             f"{bucket.url(FOLDER)}/ contains no finished backup of {namespace}/{cluster}. Set backup=NAME to "
             "use a backup of another cluster, or create a backup first."
@@ -383,6 +395,10 @@ def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str) -> S3
             f"{backup} has no {MANIFEST}, so it was never finished or is being deleted, and its data may be "
             f"incomplete. {_suggest_backups(bucket, cluster, namespace)}"
         )
+    if not physical and backup_prefix(backup) + MANIFEST in keys:
+        head = _head_or_error(bucket, backup)
+        if isinstance(head, dict) and is_physical_manifest(head):
+            raise NotADump(backup)
     return S3Source(bucket, backup_prefix(backup))
 
 

@@ -4,21 +4,35 @@ from __future__ import annotations
 
 import io
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
 from steps.dumps.layout import InvalidDump, chunks_by_base, dumps, is_whole, loads
 from steps.dumps.source_settings import SourceSettings
+from steps.errors import Refused
 
 MANIFEST = "tiphys.json"
 FORMAT = 2
-"""The highest supported manifest format.
+"""The highest supported manifest format of a dump.
 
 Backups without libraries are still written as format 1. Backups with libraries need format 2, because a format 1 reader
 would restore them without their routines and events.
 """
 FORMATS = (1, FORMAT)
+PHYSICAL, PHYSICAL_FORMAT = "physical", 3
+"""The method and manifest format of a physical backup. Earlier releases list it as unreadable and never delete it."""
+
+
+class NotADump(Refused):
+    """An operation that needs a dump was given a physical backup."""
+
+    def __init__(self, name: object) -> None:
+        super().__init__(
+            f"{name} is a physical backup, but this operation needs a dump. Choose a backup that was made with "
+            "method=tiphys, or turn this one into a data directory with `step unpack-backup`."
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,13 +65,13 @@ class Manifest:
         name: Name of the backup and of its folder.
         server: UUID of the source server.
         pod: Pod of the source server.
-        gtid_executed: Exact GTID set of the backup's data.
+        gtid_executed: Exact GTID set of a dump's data. For a physical backup, the donor's set before the copy.
         begin: Time of the snapshot, in ISO 8601 format and UTC.
         end: Time when all other files had been written, in the same format.
         tables: Row count by schema and table.
         keyless: Tables without a key, as ``schema.table``. Group Replication rejects their rows.
         files: Entry for every file of the backup except the manifest, by name.
-        method: "tiphys", or "operator" if the operator wrote the dump, in which case row counts may be unknown.
+        method: "tiphys", "physical", or "operator" if the operator wrote the dump, whose row counts may be unknown.
         encryption: Encryption parameters, or None if the backup is not encrypted.
         program: Name and version of the program that wrote the manifest.
         include: Include patterns, or empty if the backup was not limited.
@@ -65,6 +79,8 @@ class Manifest:
         settings: Server settings that affect loading or replay. Older backups have none.
         cluster_spec: The source's InnoDBCluster as read from the file, or None if it was not stored. It is validated
             only when it is used (see :mod:`steps.mysql.source_spec`).
+        gtid_after: The donor's GTID set after a physical backup. The data's set is between `gtid_executed` and this.
+        physical: The description of a physical backup (see :class:`steps.physical.stored.Recording`), or None.
     """
 
     name: str
@@ -87,6 +103,8 @@ class Manifest:
     omitted: tuple[str, ...] = ()
     settings: SourceSettings = field(default_factory=SourceSettings)
     cluster_spec: Any = None
+    gtid_after: str = ""
+    physical: dict[str, Any] | None = None
 
     @property
     def rows(self) -> int:
@@ -110,9 +128,10 @@ class Manifest:
 
     def dump(self) -> bytes:
         """Serialize the manifest as ``tiphys.json``."""
+        dump_format = FORMAT if any(file.endswith(".libraries.sql") for file in self.files) else 1
         head = dumps(
             {
-                "format": FORMAT if any(file.endswith(".libraries.sql") for file in self.files) else 1,
+                "format": PHYSICAL_FORMAT if self.physical else dump_format,
                 "name": self.name,
                 "cluster": self.cluster,
                 "namespace": self.namespace,
@@ -120,9 +139,10 @@ class Manifest:
                 "pod": self.pod,
                 "serverVersion": self.server_version,
                 "gtidExecuted": self.gtid_executed,
+                **({"gtidAfter": self.gtid_after, "encryption": self.encryption} if self.physical else {}),
                 "begin": self.begin,
                 "end": self.end,
-                "rows": self.rows,
+                "rows": None if self.physical else self.rows,
                 "bytes": self.size,
                 "include": list(self.include),
                 "exclude": list(self.exclude),
@@ -134,6 +154,7 @@ class Manifest:
                 "program": self.program,
                 **({"settings": self.settings.to_json()} if self.settings.variables else {}),
                 **({"innodbCluster": self.cluster_spec} if self.cluster_spec else {}),
+                **({PHYSICAL: self.physical} if self.physical else {}),
             }
         )
         # Serialize one file entry at a time. Serializing them together would use 300 MiB for 30,000 tables.
@@ -146,10 +167,21 @@ class Manifest:
         return content.getvalue()
 
     @classmethod
-    def parse(cls, content: bytes) -> Manifest:
-        """Parse ``tiphys.json``. Raise InvalidDump if it is damaged or has a newer format."""
+    def parse(cls, content: bytes, *, physical: bool = False) -> Manifest:
+        """Parse ``tiphys.json``.
+
+        Args:
+            physical: Whether the caller can also handle a physical backup.
+
+        Raises:
+            InvalidDump: The file is damaged or has a newer format.
+            NotADump: The backup is a physical one, and `physical` is false.
+        """
         document = loads(MANIFEST, content)
-        if document.get("format") not in FORMATS:
+        is_physical = is_physical_manifest(document)
+        if is_physical and not physical:
+            raise NotADump(document.get("name"))
+        if document.get("format") not in FORMATS and not is_physical:
             raise InvalidDump(
                 f"{MANIFEST} has format {document.get('format')!r}, but this version of Tiphys reads only up to "
                 f"{FORMAT}. Use the version that created the backup, or a newer one."
@@ -182,16 +214,23 @@ class Manifest:
                 omitted=tuple(str(item) for item in document.get("omitted") or ()),
                 settings=SourceSettings.parse(document.get("settings") or {}),
                 cluster_spec=document.get("innodbCluster"),
+                gtid_after=str(document["gtidAfter"]) if is_physical else "",
+                physical=dict(document[PHYSICAL]) if is_physical else None,
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise InvalidDump(
                 f"{MANIFEST} is damaged: {type(error).__name__} {error}. Restore from a different backup."
             ) from error
-        if (manifest.rows, manifest.size) != (document.get("rows"), document.get("bytes")):
+        if (None if is_physical else manifest.rows, manifest.size) != (document.get("rows"), document.get("bytes")):
             raise InvalidDump(
                 f"{MANIFEST} is damaged: its totals do not match its tables and files. Restore from a different backup."
             )
         return manifest
+
+
+def is_physical_manifest(document: Mapping[str, Any]) -> bool:
+    """Return whether the leading fields of a ``tiphys.json`` are those of a physical backup."""
+    return document.get("format") == PHYSICAL_FORMAT and "gtidAfter" in document
 
 
 def _file_to_json(file: File) -> dict[str, Any]:

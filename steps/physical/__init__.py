@@ -1,0 +1,1 @@
+"""Physical backups: recording, storing, serving and unpacking the stream of MySQL's clone plugin."""

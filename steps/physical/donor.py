@@ -1,0 +1,234 @@
+"""A server that acts as the donor for ``CLONE INSTANCE`` and sends a stored physical backup.
+
+It accepts only TLS connections that know its password. It keeps no state that a recipient cannot supply, so a new donor
+with the same address and password continues an interrupted clone.
+"""
+
+from __future__ import annotations
+
+import secrets
+import socket
+import ssl
+import struct
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from socketserver import ThreadingTCPServer
+
+from steps.binlogs import source_server
+from steps.errors import StepError, Temporary
+from steps.log import log
+from steps.mysql.connection import Credentials
+from steps.physical import protocol
+from steps.physical.playback import Playback
+from steps.physical.protocol import CloneError, Link, Locator, Request, Response, Stage
+from steps.physical.stored import PARAMETERS, PhysicalBackup
+
+PORT = source_server.PORT
+IDLE_SECONDS = 3600.0
+"""Time for which a recipient may be silent, for example while it drops its old data or flushes the new files."""
+
+_INTERNAL_ERROR = 1815
+_COM_QUIT, _COM_QUERY = b"\x01", b"\x03"
+_OK, _EOF = b"\0\0\0\2\0\0\0", b"\xfe\0\0\2\0"
+_PLUGIN_COLUMNS = ("Name", "Status", "Type", "Library", "License")
+
+
+class Donor(ThreadingTCPServer):
+    """A running donor. Create it with `serve`.
+
+    Attributes:
+        credentials: The account that recipients must use.
+        total: Uncompressed size of the data, in bytes.
+        completed: Number of recipients that have received the whole backup. They restart afterwards.
+        failure: The reason why the backup could not be read, such as `DamagedObject`, or `Temporary` if S3 is
+            unavailable. After `Temporary`, the recipient reconnects, and the donor clears this if it can continue.
+        recipient_error: The MySQL error number with which a recipient last gave up, or 0.
+    """
+
+    daemon_threads = allow_reuse_address = True
+    request_queue_size = 64
+
+    def __init__(self, backup: PhysicalBackup, host: str, port: int, credentials: Credentials) -> None:
+        self.backup, self.credentials, self.total = backup, credentials, backup.data_bytes
+        self.parameters = [bytes(item) for frame in backup.frames(PARAMETERS) for item in protocol.payloads(frame)]
+        self.version, self.tls = backup.recording.settings["version"], source_server._tls_context()
+        self.completed = self.recipient_error = 0
+        self.failure: Exception | None = None
+        self.playbacks: dict[int, Playback] = {}
+        self.links: set[Link] = set()
+        self.lock = threading.Lock()
+        self.is_closed = False
+        self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        super().__init__((host, port), _Session)
+        self.host, self.port = host, int(self.server_address[1])
+
+    @property
+    def sent(self) -> int:
+        """The part of `total` that the most recent recipient has been sent."""
+        return next((playback.sent for playback in reversed(self.playbacks.copy().values())), 0)
+
+    @property
+    def stage(self) -> str:
+        """The most recent recipient's stage, such as FILE_COPY or DONE. It is empty until a clone starts."""
+        return next((Stage(playback.stage).name for playback in reversed(self.playbacks.copy().values())), "")
+
+    def check(self) -> None:
+        """Raise `failure` if it is set."""
+        if failure := self.failure:
+            raise failure
+
+    def start_playback(self, position: Locator) -> Playback:
+        with self.lock:
+            if previous := self.playbacks.pop(position.clone, None):
+                previous.cancel()
+            playback = self.playbacks[position.clone] = Playback(self.backup, position)
+            return playback
+
+    def disconnect(self) -> None:
+        """End all clone connections, as a network failure would."""
+        for playback in self.playbacks.copy().values():
+            playback.cancel()
+        for link in self.links.copy():
+            link.interrupt()
+
+
+@contextmanager
+def serve(
+    backup: PhysicalBackup, host: str, port: int = PORT, credentials: Credentials | None = None
+) -> Iterator[Donor]:
+    """Serve a backup on a local address until the block ends. The caller should hold a lease on the backup.
+
+    Args:
+        port: The port, or 0 for any free one.
+        credentials: The credentials of an earlier donor whose clone is to continue. By default, a new password is
+            generated, which is valid only for this donor.
+
+    Raises:
+        DamagedObject: An object is missing or has the wrong size.
+        OSError: The address is not available.
+    """
+    backup.check_listing()
+    with Donor(backup, host, port, credentials or Credentials("root", secrets.token_hex(16))) as donor:
+        threading.Thread(target=donor.serve_forever, args=(0.02,), name="clone donor", daemon=True).start()
+        try:
+            yield donor
+        finally:
+            donor.is_closed = True
+            donor.shutdown()
+            donor.disconnect()
+
+
+class _Session(source_server._Session):
+    """A connection to the donor. The login is that of the binlog source."""
+
+    server: Donor  # type: ignore[assignment]
+
+    def handle(self) -> None:
+        self._sequence, self._output = 0, bytearray()
+        self.request.settimeout(source_server.LOGIN_SECONDS)
+        self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with suppress(OSError, CloneError):  # The recipient reconnects, or reports the error itself.
+            if not self._log_in():
+                return self._send(source_server._error(1045, "Access denied"))
+            self.request.settimeout(IDLE_SECONDS)
+            while (command := self._receive())[:1] not in (b"", _COM_QUIT) and not self.server.is_closed:
+                if command[0] == protocol.COM_CLONE:
+                    self._send(_OK)
+                    self._clone()
+                    self._sequence = 1
+                is_plugins = command.lower().startswith(_COM_QUERY + b"show plugins")
+                self._send(*(self._plugins() if is_plugins else [_OK]))
+
+    def _plugins(self) -> list[bytes]:
+        """Answer SHOW PLUGINS, with which Oracle's operator checks a donor."""
+
+        def text(value: str) -> bytes:
+            return bytes([len(value.encode())]) + value.encode() if value else b"\xfb"
+
+        details = b"\0\x0c" + struct.pack("<HIBHBxx", 255, 1024, 0xFD, 0, 0)
+        columns = [b"\3def\0\0\0" + text(name) + details for name in _PLUGIN_COLUMNS]
+        plugins = self.server.backup.recording.plugins.items()
+        rows = [b"".join(map(text, (name, "ACTIVE", "", library, "GPL"))) for name, library in plugins]
+        return [bytes([len(columns)]), *columns, _EOF, *rows, _EOF]
+
+    def _clone(self) -> None:
+        assert isinstance(self.request, ssl.SSLSocket)
+        link = Link(self.request)
+        self._playback: Playback | None = None
+        self.server.links.add(link)
+        try:
+            while (request := link.receive())[0] != Request.EXIT:
+                self._dispatch(link, request[0], request[1:])
+                link.send(bytes([Response.COMPLETE]))
+            if self._playback:  # The other connections would wait for this one.
+                self._playback.cancel()
+            link.send(bytes([Response.COMPLETE]))
+        except Exception as error:
+            if not isinstance(error, OSError | CloneError):
+                self.server.failure = error
+            # A recipient retries after a closed connection, which helps only if the cause is temporary.
+            cause = error if isinstance(error, CloneError) else self.server.failure
+            if self._playback:
+                self._playback.cancel()
+            if cause and not isinstance(cause, Temporary):
+                link.send(struct.pack("<BI", Response.ERROR, _INTERNAL_ERROR) + str(cause).encode()[:400])
+                self._end_politely(link)
+            raise ConnectionResetError from error
+        finally:
+            self.server.links.discard(link)
+
+    def _end_politely(self, link: Link) -> None:
+        """Wait for the recipient to leave, because closing the connection first could discard the error."""
+        self.request.settimeout(source_server.LOGIN_SECONDS)
+        while link.receive()[0] != Request.EXIT:
+            link.send(bytes([Response.COMPLETE]))
+        link.send(bytes([Response.COMPLETE]))
+
+    def _dispatch(self, link: Link, request: int, body: bytes) -> None:
+        donor = self.server
+        if request in (Request.INIT, Request.REINIT, Request.ATTACH):
+            self._begin(link, request, body)
+        elif request == Request.EXECUTE and self._playback:
+            self._playback.play(link, self._task, self._stage)
+            if self._task == 0:
+                with donor.lock:
+                    donor.completed += 1
+            self._playback = None
+        elif request == Request.ACK:
+            playback = self._find(Locator.parse(body[4:]))
+            if number := int.from_bytes(body[:4], "little"):
+                donor.recipient_error = number
+                playback.cancel()
+            else:
+                state = body[13 + int.from_bytes(body[5:9], "little") :]
+                playback.acknowledge(protocol.State.parse(bytes(3) + state).stage)
+        else:
+            raise CloneError(_INTERNAL_ERROR, f"Request {request} is not expected")
+
+    def _find(self, position: Locator) -> Playback:
+        if playback := self.server.playbacks.get(position.clone):
+            return playback
+        raise ConnectionResetError("the clone belongs to an earlier donor")
+
+    def _begin(self, link: Link, request: int, body: bytes) -> None:
+        donor = self.server
+        version = min(donor.backup.recording.protocol, int.from_bytes(body[:4], "little"))
+        try:
+            position = Locator(secrets.randbits(63), Stage.INIT) if request == Request.INIT else Locator.parse(body[8:])
+        except StepError as error:
+            raise CloneError(_INTERNAL_ERROR, "The recipient's descriptor format is not supported") from error
+        if request == Request.ATTACH:
+            playback = self._find(position)
+            if not (joined := playback.attach()):
+                raise CloneError(_INTERNAL_ERROR, "The clone is over")
+            self._playback, (self._task, self._stage) = playback, joined
+        else:
+            if isinstance(donor.failure, Temporary):
+                donor.failure = None
+            self._playback, self._task, self._stage = donor.start_playback(position), 0, position.stage
+            if request == Request.INIT:
+                link.send(*(item for item in donor.parameters if item[0] != Response.SETTING_V3 or version >= 0x0103))
+            else:
+                log("clone-resumed", stage=Stage(position.stage).name, chunks=position.finished_chunks().bit_count())
+        link.send(struct.pack("<BI", Response.LOCATORS, version) + Locator(position.clone, self._stage).encode())

@@ -1,0 +1,61 @@
+"""Identifies and ends the session through which a backup reads its donor.
+
+If a recipient disappears, the donor keeps its session for five minutes by default. It continues to archive redo in the
+data volume, and refuses other clones. Two user-level locks identify such a session: the clone session holds one, and
+the step's monitoring session holds the other. The server ends the monitoring session soon after the step is gone.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steps.errors import Temporary
+from steps.log import log
+from steps.mysql.connection import query
+from steps.polling import poll
+
+CLONE_LOCK, MONITOR_LOCK = "tiphys.physical-backup.clone", "tiphys.physical-backup.monitor"
+MONITOR_TIMEOUT_SECONDS = 60
+"""The wait_timeout of the monitoring session, which ends it if the step's node is lost."""
+END_SECONDS = 60.0
+
+_NO_SUCH_THREAD = 1094
+
+
+def take_lock(connection: Any, name: str, what: str) -> None:
+    """Take one of the locks for the rest of the session. Raise Temporary if another backup holds it."""
+    if query(connection, "SELECT GET_LOCK(%s, 2)", (name,)) != [(1,)]:
+        raise Temporary(f"Another physical backup is reading from {what}. Wait until it has finished.")
+
+
+def holder(connection: Any, name: str) -> int | None:
+    """Return the ID of the session that holds a lock."""
+    ((session_id,),) = query(connection, "SELECT IS_USED_LOCK(%s)", (name,))
+    return None if session_id is None else int(session_id)
+
+
+def end_session(connection: Any, session_id: int, what: str) -> None:
+    """Kill a session if it holds the clone lock, and wait until it has ended and freed its archived redo.
+
+    Raises:
+        Temporary: The session has not ended in time.
+    """
+    import mysql.connector
+
+    if holder(connection, CLONE_LOCK) != session_id:
+        return
+    try:
+        query(connection, f"KILL {session_id:d}")
+    except mysql.connector.Error as error:
+        if error.errno != _NO_SUCH_THREAD:
+            raise
+    for _ in poll(END_SECONDS, interval=0.05):
+        if holder(connection, CLONE_LOCK) != session_id:
+            return log("clone-session-ended", server=what, session=session_id)
+    raise Temporary(f"Session {session_id} on {what} was killed, but has not ended after {END_SECONDS:.0f} s.")
+
+
+def abandoned_session(connection: Any) -> int | None:
+    """Return the ID of a backup's clone session whose step no longer runs."""
+    ((clone, monitor),) = query(connection, "SELECT IS_USED_LOCK(%s), IS_USED_LOCK(%s)", (CLONE_LOCK, MONITOR_LOCK))
+    return int(clone) if clone is not None and monitor is None else None

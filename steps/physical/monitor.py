@@ -1,0 +1,106 @@
+"""Checks a donor before a physical backup, and ends a backup that would harm it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steps.errors import Refused, StepError, Temporary
+from steps.mysql.connection import query, quoted
+from steps.physical.protocol import Stage
+from steps.physical.recorder import Recorder
+
+TOO_MANY_CLONES = 3634
+STALL_SECONDS = 20.0
+"""Longest wait for one upload. DDL on the table that is being sent waits as long, and the donor gives up after 60 s."""
+BLOCKED_SECONDS = 60.0
+"""Longest time for which the backup may delay a statement. On a secondary, that statement delays the applier."""
+REDO_BYTES, REDO_SHARE = 1 << 30, 0.05
+"""The donor may archive this much redo in its data volume, or this share of the data's size if that is more."""
+
+_OTHER_ENGINES = """
+SELECT table_schema, table_name, engine FROM information_schema.tables
+WHERE table_type = 'BASE TABLE' AND engine NOT IN ('InnoDB', 'PERFORMANCE_SCHEMA', 'FEDERATED')
+  AND (table_schema, table_name) NOT IN (('mysql', 'general_log'), ('mysql', 'slow_log'))
+"""
+_ENCRYPTED = """
+SELECT COUNT(*) + @@innodb_redo_log_encrypt FROM information_schema.innodb_tablespaces WHERE encryption = 'Y'
+"""
+_STATUS = f"""
+SELECT
+  (SELECT COALESCE(SUM(sum_error_raised), 0) FROM performance_schema.events_errors_summary_global_by_error
+   WHERE error_number = {TOO_MANY_CLONES}),
+  (SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Innodb_redo_log_current_lsn'),
+  (SELECT MIN(thread_id) FROM performance_schema.threads WHERE processlist_state LIKE 'Waiting for clone%')
+"""
+
+
+def check_donor(connection: Any, what: str) -> None:
+    """Raise Refused if a clone of the server is impossible, or would lack data."""
+    plugin = "SELECT 1 FROM information_schema.plugins WHERE plugin_name = 'clone' AND plugin_status = 'ACTIVE'"
+    if not query(connection, plugin):
+        raise Refused(
+            f"{what} does not have the clone plugin, which a physical backup requires. Run INSTALL PLUGIN clone "
+            "SONAME 'mysql_clone.so' on it, or use method=tiphys."
+        )
+    lost = [
+        f"{schema}.{table} ({engine})"
+        for schema, table, engine in query(connection, _OTHER_ENGINES)
+        # Even an empty ARCHIVE table is restored without its file, and then makes the next clone fail.
+        if engine == "ARCHIVE" or query(connection, f"SELECT 1 FROM {quoted(schema)}.{quoted(table)} LIMIT 1")
+    ]
+    if lost:
+        more = f" and {len(lost) - 10} more" if len(lost) > 10 else ""
+        raise Refused(
+            f"A physical backup contains only InnoDB data, so it would lose {', '.join(lost[:10])}{more}. Convert "
+            "each table with ALTER TABLE ... ENGINE=InnoDB, or use method=tiphys."
+        )
+
+
+def count_encrypted(connection: Any) -> int:
+    """Return the number of encrypted tablespaces. An encrypted redo log counts as one."""
+    return int(query(connection, _ENCRYPTED)[0][0])
+
+
+class Monitor:
+    """Compares the donor's state with the limits. Create it before the recording starts."""
+
+    def __init__(self, connection: Any, recorder: Recorder, what: str) -> None:
+        self._connection, self._recorder, self._what = connection, recorder, what
+        self._refused_clones, self._archive_start, _ = self._read()
+        self._blocked: tuple[int | None, float] = (None, 0.0)
+
+    def _read(self) -> tuple[int, int, int | None]:
+        ((refused, lsn, blocked),) = query(self._connection, _STATUS)
+        return int(refused), int(lsn or 0), blocked
+
+    def check(self, now: float) -> None:
+        """Raise an error if the backup must end. Call this about once per second."""
+        what, stages = self._what, self._recorder.stages.copy()
+        if self._recorder.stalled_seconds() > STALL_SECONDS:
+            raise Temporary(
+                f"S3 has not accepted an upload for {STALL_SECONDS:.0f} s. The backup was ended, because waiting "
+                f"would delay DDL on {what}. Check the S3 server and the network."
+            )
+        refused_clones, lsn, blocked = self._read()
+        if stages and refused_clones > self._refused_clones:
+            # This is not retried, because a new attempt could take the donor before the member does.
+            raise StepError(
+                f"The backup was ended, because another server needs to clone {what}, which can serve only one "
+                "clone at a time. Run the backup again when all members are ONLINE."
+            )
+        if Stage.PAGE_COPY not in stages:
+            self._archive_start = lsn
+        elif Stage.REDO_COPY not in stages:
+            limit = max(REDO_BYTES, REDO_SHARE * stages[Stage.FILE_COPY].estimate)
+            if lsn - self._archive_start > limit:
+                raise Temporary(
+                    f"The backup was ended, because {what} had to keep more than {limit / 2**20:,.0f} MiB of redo in "
+                    "its data volume. Back up when there are fewer writes, raise parallel, or use method=tiphys."
+                )
+        if blocked is None or blocked != self._blocked[0]:
+            self._blocked = (blocked, now)
+        elif now - self._blocked[1] > BLOCKED_SECONDS:
+            raise Temporary(
+                f"The backup was ended, because it has delayed a DDL statement on {what} for {BLOCKED_SECONDS:.0f} s. "
+                "Run it again after the schema change."
+            )

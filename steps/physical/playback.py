@@ -1,0 +1,173 @@
+"""Sends a stored backup to one recipient, stage by stage, over as many connections as the recipient opens."""
+
+from __future__ import annotations
+
+import queue
+import struct
+import threading
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+
+from steps.physical import protocol
+from steps.physical.protocol import Kind, Link, Locator, Stage, State
+from steps.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBackup, object_name
+
+KEEPALIVE_SECONDS = 5.0
+"""Interval of keep-alives while a connection has nothing to send. A recipient waits for 30 seconds."""
+MAX_SENDERS = 8
+"""Number of a recipient's connections that get data, which bounds the memory."""
+PREFETCH_FRAMES = 4
+
+
+class Playback:
+    """The state that a recipient's connections share. After a lost connection, a new one takes over.
+
+    Args:
+        position: The recipient's locator, which names the stage and the chunks that it already has.
+
+    Attributes:
+        sent: Uncompressed bytes of data that the recipient has been sent, or already had.
+    """
+
+    def __init__(self, backup: PhysicalBackup, position: Locator) -> None:
+        self._backup, self._has_files = backup, position.has_files and position.stage == Stage.FILE_COPY
+        self._changed = threading.Condition()
+        self._is_cancelled = False
+        self._helpers = self._acknowledged = 0
+        self.sent = sum(self._size(item) for item in backup.recording.objects if item.stage < position.stage)
+        self._enter(position.stage, position.finished_chunks())
+
+    def attach(self) -> tuple[int, int] | None:
+        """Add a connection. Return its task number and first stage, or None if the clone is over."""
+        with self._changed:
+            self._changed.wait_for(lambda: self._is_cancelled or self.stage > Stage.INIT)
+            if self._is_cancelled or self.stage == Stage.DONE:
+                return None
+            self._helpers += 1
+            return self._helpers, self.stage
+
+    def acknowledge(self, stage: int) -> None:
+        with self._changed:
+            self._acknowledged = stage
+            self._changed.notify_all()
+
+    def cancel(self) -> None:
+        """Make `play` raise ConnectionResetError in all threads."""
+        with self._changed:
+            self._is_cancelled = True
+            self._changed.notify_all()
+
+    def play(self, link: Link, task: int, stage: int) -> None:
+        """Send one connection's share of the backup. Task 0 also sends the file lists and changes the stage."""
+        link.send(protocol.descriptor(Kind.TASK, struct.pack(">III", task, 0, 0)))
+        while stage != Stage.DONE:
+            if task == 0:
+                if not (self._has_files and stage == Stage.FILE_COPY):
+                    self._send(link, stage, self._backup.frames(object_name(stage, FILES)))
+                self._send(link, stage, self._backup.frames(object_name(stage, DROPPED)))
+            # Only the first connection has announced the redo log files.
+            if task == 0 or (task < MAX_SENDERS and stage != Stage.REDO_COPY):
+                self._send(link, stage, self._data())
+            link.send(self._mark(stage, 0))
+            if task == 0:
+                self._end_stage(link, stage)
+                self._send(link, stage, self._backup.frames(object_name(stage + 1, DDL)))
+                with self._changed:
+                    self._released = stage + 1
+                    self._changed.notify_all()
+            else:
+                self._await_next_stage(link, stage)
+            stage += 1
+            link.send(self._mark(stage, protocol.START))
+
+    def _enter(self, stage: int, finished_chunks: int = 0) -> None:
+        self.stage, self._finished_chunks, self._waiting, self._released = stage, finished_chunks, 0, 0
+        self._pending = deque(item for item in self._backup.recording.objects if item.stage == stage)
+
+    def _end_stage(self, link: Link, stage: int) -> None:
+        def advance() -> bool:
+            if self._acknowledged >= stage and self._waiting == self._helpers:
+                self._enter(stage + 1)
+                self._changed.notify_all()
+            return self.stage > stage
+
+        self._wait(link, stage, advance)
+
+    def _await_next_stage(self, link: Link, stage: int) -> None:
+        with self._changed:
+            self._waiting += 1
+            self._changed.notify_all()
+        self._wait(link, stage, lambda: self._released > stage)
+
+    def _wait(self, link: Link, stage: int, is_ready: Callable[[], bool]) -> None:
+        while True:
+            with self._changed:
+                if self._changed.wait_for(lambda: self._is_cancelled or is_ready(), KEEPALIVE_SECONDS):
+                    return self._check_cancelled()
+            link.send(self._mark(stage, protocol.ACKNOWLEDGE))
+
+    def _check_cancelled(self) -> None:
+        if self._is_cancelled:
+            raise ConnectionResetError("the clone was cancelled")
+
+    def _mark(self, stage: int, flags: int) -> bytes:
+        return self._backup.recording.stages.get(stage, State(stage))._replace(flags=flags).encode()
+
+    def _size(self, item: DataObject) -> int:
+        return self._backup.manifest.files[item.name].data_bytes or 0
+
+    def _data(self) -> Iterator[bytes]:
+        """Take objects of the current stage until none is left, and yield the frames that the recipient lacks."""
+        pending, finished = self._pending, self._finished_chunks
+        while True:
+            try:
+                item = pending.popleft()
+            except IndexError:
+                return
+            rest, span = self._size(item), (1 << item.last_chunk - item.first_chunk + 1) - 1
+            if finished >> item.first_chunk & span != span:
+                for frame in self._backup.frames(item.name, lambda chunk: bool(finished >> chunk & 1)):
+                    rest -= len(frame)
+                    self._count(len(frame))
+                    yield frame
+            self._count(rest)
+
+    def _count(self, size: int) -> None:
+        with self._changed:
+            self.sent += size
+
+    def _send(self, link: Link, stage: int, frames: Iterable[bytes]) -> None:
+        """Send frames, which another thread reads ahead. Send keep-alives while that thread waits for S3."""
+        ready: queue.Queue[bytes | Exception | None] = queue.Queue(PREFETCH_FRAMES)
+        ended = threading.Event()
+
+        def offer(item: bytes | Exception | None) -> bool:
+            while not ended.is_set():
+                with suppress(queue.Full):
+                    ready.put(item, timeout=1)
+                    return True
+            return False
+
+        def read_ahead() -> None:
+            try:
+                if all(map(offer, frames)):
+                    offer(None)
+            except Exception as error:
+                offer(error)
+
+        threading.Thread(target=read_ahead, name="clone prefetch", daemon=True).start()
+        try:
+            while True:
+                self._check_cancelled()
+                try:
+                    item = ready.get(timeout=KEEPALIVE_SECONDS)
+                except queue.Empty:
+                    item = protocol.packet(self._mark(stage, protocol.ACKNOWLEDGE))
+                if item is None:
+                    return
+                if isinstance(item, Exception):
+                    raise item
+                link.send_packets(item)
+        finally:
+            ended.set()

@@ -1,0 +1,250 @@
+"""The packets of MySQL's clone plugin, and the InnoDB descriptors in them.
+
+After an ordinary login, COM_CLONE switches the connection to this protocol, in which every packet has sequence number
+0. The plugin's own integers are little-endian, and InnoDB's are big-endian. The protocol is internal to MySQL, so
+`descriptor_kind` rejects every layout that this module does not know.
+"""
+
+from __future__ import annotations
+
+import socket
+import ssl
+import struct
+from collections.abc import Iterator
+from contextlib import suppress
+from enum import IntEnum
+from typing import NamedTuple
+
+from steps.errors import Refused
+
+COM_CLONE = 32
+VERSION = 0x0103
+"""The highest supported version of the plugin's protocol."""
+DESCRIPTOR_FORMAT = 100
+INNODB = 12
+
+Buffer = bytes | bytearray | memoryview
+
+Request = IntEnum("Request", "INIT ATTACH REINIT EXECUTE ACK EXIT")
+Kind = IntEnum("Kind", "LOCATOR TASK STATE FILE DATA")
+Stage = IntEnum("Stage", "INIT FILE_COPY PAGE_COPY REDO_COPY DONE")
+
+
+class Response(IntEnum):
+    LOCATORS = 1
+    DESCRIPTOR = 2
+    DATA = 3
+    SETTING = 5
+    COLLATION = 6
+    PLUGIN = 7
+    SETTING_V2 = 8
+    SETTING_V3 = 9
+    COMPLETE = 99
+    ERROR = 100
+
+
+START, ACKNOWLEDGE = 1, 2
+"""Flags of a state descriptor. Without flags it ends a stage. From a donor, ACKNOWLEDGE is a keep-alive."""
+ENCRYPTED, RENAMED, DELETED, HAS_KEY = 4, 8, 16, 32
+"""Flags of a file descriptor. The two lowest bits name the page compression."""
+
+_HEADER = struct.Struct(">BBBIII")
+_STATE, _FILE, _DATA = struct.Struct(">IIIIQQH"), struct.Struct(">IQQIIHIIIII"), struct.Struct(">IIIIIIQQ")
+_LOCATOR = struct.Struct(">IIIQQIBB")
+_SIZES = {Kind.TASK: 12, Kind.STATE: _STATE.size, Kind.DATA: _DATA.size}
+
+
+class UnknownFormat(Refused):
+    """The server uses a version of the protocol that could not be restored."""
+
+    def __init__(self, found: str) -> None:
+        super().__init__(
+            f"The server's clone plugin sent {found}, which this version of Tiphys does not support. No backup was "
+            "written. Use method=tiphys, or upgrade Tiphys."
+        )
+
+
+class CloneError(Exception):
+    """An error that the donor reported, with its MySQL error number."""
+
+    def __init__(self, number: int, message: str) -> None:
+        super().__init__(f"{message} (error {number})")
+        self.number = number
+
+
+class State(NamedTuple):
+    """The start or end of a stage. `estimate` is the number of bytes in the stage."""
+
+    stage: int
+    task: int = 0
+    chunks: int = 0
+    files: int = 0
+    estimate: int = 0
+    disk: int = 0
+    flags: int = 0
+
+    @classmethod
+    def parse(cls, payload: Buffer) -> State:
+        return cls._make(_STATE.unpack_from(payload, _HEADER.size))
+
+    def encode(self) -> bytes:
+        return descriptor(Kind.STATE, _STATE.pack(*self))
+
+
+class DataFile(NamedTuple):
+    """A tablespace or redo log file. Blocks refer to it by `number`."""
+
+    stage: int
+    size: int
+    space_flags: int
+    flags: int
+    space: int
+    number: int
+    name: str
+
+    @classmethod
+    def parse(cls, payload: Buffer) -> DataFile:
+        stage, size, _, space_flags, _, flags, space, number, _, _, length = _FILE.unpack_from(payload, _HEADER.size)
+        name = bytes(payload[_HEADER.size + _FILE.size :][:length]).rstrip(b"\0")
+        return cls(stage, size, space_flags, flags, space, number, name.decode(errors="surrogateescape"))
+
+
+class Block(NamedTuple):
+    """The position of the bytes in the next packet. A chunk is up to 64 MiB that one connection sends."""
+
+    stage: int
+    task: int
+    chunk: int
+    number: int
+    file: int
+    length: int
+    offset: int
+    file_size: int
+
+    @classmethod
+    def parse(cls, payload: Buffer) -> Block:
+        return cls._make(_DATA.unpack_from(payload, _HEADER.size))
+
+
+def descriptor_kind(payload: Buffer) -> int:
+    """Return the `Kind` of a descriptor packet. Raise UnknownFormat if its layout is not a known one."""
+    if len(payload) < _HEADER.size or payload[0] != Response.DESCRIPTOR:
+        raise UnknownFormat(f"a packet of type {payload[0]} and {len(payload)} bytes")
+    _, engine, _, version, _, kind = _HEADER.unpack_from(payload)
+    if (engine, version) != (INNODB, DESCRIPTOR_FORMAT):
+        raise UnknownFormat(f"descriptor format {version} of storage engine {engine}")
+    size = len(payload) - _HEADER.size
+    if kind == Kind.FILE and size >= _FILE.size:
+        if (flags := DataFile.parse(payload).flags) >= 2 * HAS_KEY:
+            raise UnknownFormat(f"a file descriptor with the flags {flags:#x}")
+    elif size != _SIZES.get(kind):
+        raise UnknownFormat(f"a descriptor of type {kind} and {size} bytes")
+    return int(kind)
+
+
+def descriptor(kind: int, body: bytes) -> bytes:
+    return _HEADER.pack(Response.DESCRIPTOR, INNODB, 0, DESCRIPTOR_FORMAT, 12 + len(body), kind) + body
+
+
+class Locator(NamedTuple):
+    """The identity of a clone operation. A returning recipient adds its stage and progress."""
+
+    clone: int = 0
+    stage: int = 0
+    has_files: bool = False
+    progress: bytes = b""
+
+    @classmethod
+    def parse(cls, encoded: bytes) -> Locator:
+        """Parse a storage engine's number, a length and a locator. Raise UnknownFormat for other layouts."""
+        engine, length = struct.unpack_from("<BI", encoded)
+        version = int.from_bytes(encoded[5:9], "big")
+        if (engine, version) != (INNODB, DESCRIPTOR_FORMAT) or length < _LOCATOR.size:
+            raise UnknownFormat(f"descriptor format {version} of storage engine {engine}")
+        *_, clone, _, _, stage, has_files = _LOCATOR.unpack_from(encoded, 5)
+        return cls(clone, stage, bool(has_files), encoded[5 + _LOCATOR.size : 5 + length])
+
+    def encode(self) -> bytes:
+        body = _LOCATOR.pack(DESCRIPTOR_FORMAT, _LOCATOR.size, Kind.LOCATOR, self.clone, self.clone, 0, self.stage, 0)
+        return struct.pack("<BI", INNODB, len(body)) + body
+
+    def finished_chunks(self) -> int:
+        """Return a bit mask in which bit n is set if the recipient has all of chunk n.
+
+        It is empty after FILE_COPY, because a dropped table can mark a page chunk that it shares as finished.
+        """
+        if self.stage != Stage.FILE_COPY or not self.progress:
+            return 0
+        end = 4 + 8 * int.from_bytes(self.progress[:4], "big")
+        words = struct.unpack_from(f">{int.from_bytes(self.progress[end : end + 4], 'big')}I", self.progress, end + 4)
+        mask = int.from_bytes(struct.pack(f"<{len(words)}I", *words), "little") << 1
+        for incomplete, _ in struct.iter_unpack(">II", self.progress[4:end]):
+            mask &= ~(1 << incomplete)
+        return mask
+
+
+def name_and_value(payload: Buffer) -> tuple[str, str]:
+    """Parse a setting, a plugin with its library, or a collation, which has no value."""
+    end = 5 + int.from_bytes(payload[1:5], "little")
+    return bytes(payload[5:end]).decode(), bytes(payload[end + 4 :]).decode()
+
+
+def packet(payload: bytes) -> bytes:
+    return len(payload).to_bytes(4, "little") + payload
+
+
+def payloads(packets: Buffer) -> Iterator[memoryview]:
+    """Yield the payloads of consecutive packets."""
+    view, position = memoryview(packets), 0
+    while position < len(view):
+        start = position + 4
+        position = start + int.from_bytes(view[position : position + 3], "little")
+        yield view[start:position]
+
+
+class Link:
+    """One TLS connection in the clone protocol. Network failures raise OSError."""
+
+    def __init__(self, sock: ssl.SSLSocket) -> None:
+        self._socket = sock
+
+    def fill(self, view: memoryview) -> None:
+        """Read exactly enough bytes to fill `view`."""
+        read, position, size = self._socket.recv_into, 0, len(view)
+        while position < size:
+            if not (count := read(view[position:], size - position)):
+                raise ConnectionResetError("the connection was closed")
+            position += count
+
+    def receive(self) -> bytes:
+        """Return the next payload. Raise CloneError if it is an error."""
+        self.fill(memoryview(header := bytearray(4)))
+        self.fill(memoryview(payload := bytearray(int.from_bytes(header[:3], "little"))))
+        return checked(bytes(payload))
+
+    def send(self, *messages: bytes) -> None:
+        self.send_packets(b"".join(map(packet, messages)))
+
+    def send_packets(self, packets: bytes) -> None:
+        self._socket.sendall(packets)
+
+    def call(self, request: int, body: bytes = b"") -> list[bytes]:
+        """Send a request, and return its responses."""
+        self.send(bytes([request]) + body)
+        return list(iter(self.receive, bytes([Response.COMPLETE])))
+
+    def interrupt(self) -> None:
+        """Make another thread's reads and writes fail. SSLSocket.shutdown would let it continue without TLS."""
+        with suppress(OSError):
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+
+
+def checked(payload: bytes) -> bytes:
+    """Return a payload, or raise CloneError if it is an error of the classic protocol or the clone protocol."""
+    if not payload:
+        raise ConnectionResetError("the peer sent an empty packet")
+    if payload[0] == 0xFF:
+        raise CloneError(int.from_bytes(payload[1:3], "little"), payload[9:].decode(errors="replace"))
+    if payload[0] == Response.ERROR:
+        raise CloneError(int.from_bytes(payload[1:5], "little"), payload[5:].decode(errors="replace"))
+    return payload

@@ -1,0 +1,103 @@
+"""Servers with the clone plugin, and shortcuts for taking and restoring physical backups."""
+
+import base64
+import os
+import shutil
+from contextlib import contextmanager
+
+from backup_server import QUICK, alone, test_address, unique_cluster
+from mysql_group import ROOT, SETTINGS, Server, free_ports
+
+from steps.backup.step import back_up
+from steps.dumps.encryption import Keyring
+from steps.dumps.layout import backup_prefix
+from steps.dumps.server_schema import Selection
+from steps.dumps.source import S3Source
+from steps.mysql.connection import query, quoted, session
+from steps.physical.stored import PhysicalBackup
+from tiphys.local.mysql import packages as mysql_packages
+
+KEY = {"TIPHYS_BACKUP_KEY": base64.b64encode(bytes(range(32))).decode()}
+SOURCE, COPY, REPLICA, DONOR = (test_address(96, last) for last in (51, 52, 53, 54))
+CLONING = SETTINGS.replace("performance_schema_error_size=0\n", "") + QUICK + "plugin_load_add=mysql_clone.so\n"
+
+
+@contextmanager
+def clone_server(folder, address, data=None, settings=CLONING):
+    """Run a standalone server. If `data` is given, the server takes over that data directory."""
+    mysql_packages.ensure()
+    folder.mkdir(parents=True)
+    ports = free_ports(1)
+    server = Server(folder, address, int(address.rpartition(".")[2]), ports, ports[0])
+    (folder / "my.cnf").write_text(settings)
+    if data:
+        shutil.rmtree(folder / "data")
+        data.rename(folder / "data")
+    try:
+        server.start()
+        server.wait()
+        if not data:
+            server.prepare()
+        yield server
+    finally:
+        server.discard()
+
+
+def sql(address, *statements):
+    """Run statements in one session, and return the rows of the last one."""
+    with session(address, 3306, ROOT, timeout=60, read_timeout=600) as connection:
+        return [query(connection, statement) for statement in statements][-1]
+
+
+def fill(address, table, megabytes):
+    """Create a table with a secondary index and about this much data."""
+    sql(
+        address,
+        f"CREATE DATABASE IF NOT EXISTS {table.partition('.')[0]}",
+        f"CREATE TABLE {table} (id INT AUTO_INCREMENT PRIMARY KEY, k INT, v VARBINARY(4000), KEY (k))",
+        "SET cte_max_recursion_depth = 100000000",
+        f"INSERT INTO {table} (k, v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n"
+        f" WHERE i < {int(megabytes * 300)}) SELECT CRC32(i) >> 1, REPEAT(RANDOM_BYTES(1000), 3) FROM n",
+    )
+
+
+def take(bucket, address=SOURCE, cluster="", **options):
+    """Take a physical backup, and return its manifest."""
+    options = {"parallel": 3, "keyring": Keyring.read(KEY), "physical": True, **options}
+    return back_up(alone(address, cluster or unique_cluster()), ROOT, bucket, "tiphys", Selection(), **options)[0]
+
+
+def opened(bucket, name):
+    assert os.environ["TIPHYS_BACKUP_KEY"] == KEY["TIPHYS_BACKUP_KEY"]
+    return PhysicalBackup(S3Source(bucket, backup_prefix(name)))
+
+
+def clone_from(donor, target, recipient=SOURCE, password=None, clause=""):
+    """Make a server clone the donor into the new directory `target`. The server's own data is not changed."""
+    sql(
+        recipient,
+        f"SET GLOBAL clone_valid_donor_list = '{donor.host}:{donor.port}'",
+        f"CLONE INSTANCE FROM '{donor.credentials.user}'@'{donor.host}':{donor.port}"
+        f" IDENTIFIED BY '{password or donor.credentials.password}' DATA DIRECTORY = '{target}' {clause}",
+    )
+    return target
+
+
+def contents(address):
+    """Return the definition and checksum of each user table, after checking its structure."""
+    found = {}
+    with session(address, 3306, ROOT, timeout=60, read_timeout=600) as connection:
+        for schema, table in query(
+            connection,
+            "SELECT table_schema, table_name FROM information_schema.tables"
+            " WHERE table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')",
+        ):
+            name = f"{quoted(schema)}.{quoted(table)}"
+            assert query(connection, f"CHECK TABLE {name} EXTENDED")[-1][3] == "OK", name
+            definition = query(connection, f"SHOW CREATE TABLE {name}")[0][1]
+            found[name] = definition.partition(" ENGINE=")[0], query(connection, f"CHECKSUM TABLE {name}")[0][1]
+    return found
+
+
+def gtids(address):
+    return sql(address, "SELECT @@gtid_executed")[0][0].replace("\n", "")
