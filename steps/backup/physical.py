@@ -157,7 +157,13 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
         if stage == Stage.FILE_COPY:  # In later stages, the donor archives redo and delays some DDL.
             limiter.acquire(size)
 
-    recorder = Recorder(lambda: _dial(credentials, options), writer, options.connections, advance)
+    @contextmanager
+    def dial_helper() -> Iterator[Any]:
+        with _dial(credentials, options) as connection:
+            donor_session.mark_helper(connection)
+            yield connection
+
+    recorder = Recorder(dial_helper, writer, options.connections, advance)
     try:
         with _dial(credentials, options) as control, _dial(credentials, options) as main, ThreadPoolExecutor(1) as pool:
             query(control, f"SET SESSION wait_timeout = {donor_session.MONITOR_TIMEOUT_SECONDS}")

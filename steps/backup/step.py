@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -35,6 +36,7 @@ from steps.mysql.source_spec import SourceSpec
 from steps.mysql.topology import QUEUES_SQL, Member, Topology, read_topology
 from steps.parameters import OBJECT_NAME, Text
 from steps.s3.bucket import Bucket
+from steps.termination import fail_on_sigterm
 
 PATTERNS = Text("patterns of schemas and tables, separated by commas", "A-Za-z0-9_.,*?$`-", 1000, form="patterns")
 BYTES_PER_CHUNK = 64 * 1000 * 1000
@@ -118,7 +120,8 @@ def backup(
     """Write a consistent backup of a cluster's schemas, tables, views, stored programs and accounts to S3.
 
     By default, it reads from the ONLINE secondary with the least lag, or from the primary if there is no secondary. The
-    backup is a dump that MySQL Shell can load, plus a tiphys.json that lists each file's size and checksum.
+    backup is a dump that MySQL Shell can load, plus a tiphys.json that lists each file's size and checksum. With
+    method=physical, it is an encrypted copy of the InnoDB files instead.
     """
     if method == "operator" and (server or rate_limit):
         raise BadParameters(
@@ -167,21 +170,22 @@ def backup(
             )
             return _outputs(manifest, seconds)
         selection = Selection(split_patterns(include), split_patterns(exclude), (credentials.user,))
-        manifest, seconds = back_up(
-            topology,
-            credentials,
-            bucket,
-            namespace,
-            selection,
-            parallel=parallel,
-            keyring=keyring,
-            server=server or "",
-            rate_limit=rate_limit,
-            lock_timeout=lock_timeout,
-            memory=memory,
-            cluster_spec=cluster_spec,
-            physical=method == PHYSICAL,
-        )
+        with fail_on_sigterm() if method == PHYSICAL else nullcontext():
+            manifest, seconds = back_up(
+                topology,
+                credentials,
+                bucket,
+                namespace,
+                selection,
+                parallel=parallel,
+                keyring=keyring,
+                server=server or "",
+                rate_limit=rate_limit,
+                lock_timeout=lock_timeout,
+                memory=memory,
+                cluster_spec=cluster_spec,
+                physical=method == PHYSICAL,
+            )
     finally:
         bucket.close()
     return _outputs(manifest, seconds)

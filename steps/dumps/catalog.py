@@ -5,18 +5,16 @@ Manifests are read concurrently. Only the start of each ``tiphys.json`` is read,
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
-from steps.dumps.encryption import MAGIC
 from steps.dumps.json_head import head_of
-from steps.dumps.layout import DONE, FOLDER, INSTANCE, InvalidDump, backup_prefix, loads
+from steps.dumps.layout import FOLDER, InvalidDump, backup_prefix, loads
 from steps.dumps.manifest import FORMAT, FORMATS, MANIFEST, PHYSICAL, NotADump, is_physical_manifest
+from steps.dumps.origin import BACKUP_NAME, NAMESPACE_FIELD, OPERATOR_REQUESTS, origin_of
 from steps.dumps.source import S3Source
 from steps.dumps.verifications import FAIL, PASS, VERIFICATIONS, Verification, latest_of, parse_time, read_verifications
 from steps.errors import BadParameters, StepError, Temporary
@@ -29,6 +27,7 @@ __all__ = [
     "BACKUP_NAME",
     "FAIL",
     "HEAD_BYTES",
+    "NAMESPACE_FIELD",
     "OPERATOR_REQUESTS",
     "PASS",
     "VERIFICATIONS",
@@ -45,17 +44,8 @@ __all__ = [
     "read_verifications",
 ]
 
-OPERATOR_REQUESTS = "asked"
-"""Bucket folder with one marker object for each unfinished backup that is encrypted or made by the operator."""
-
-NAMESPACE_FIELD = "tiphysNamespace"
-"""The JSON field that holds an unfinished backup's namespace, in a request marker or in ``@.json``."""
-
 HEAD_BYTES = 16 * 1024
 """Number of bytes to read from the start of tiphys.json. The summary fields precede the tables and files."""
-
-BACKUP_NAME = re.compile(r"(?P<cluster>[a-z]([a-z0-9-]*[a-z0-9])?)-\d{8}-\d{6}")
-"""Matches the names of backups that Tiphys creates."""
 
 
 @dataclass(frozen=True)
@@ -338,31 +328,8 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
     if backup_prefix(name) + MANIFEST in keys or not (objects or uploads):
         return None  # The backup was finished or deleted after the listing.
     newest = max([*(item.modified for item in objects), *(item.begun for item in uploads)])
-    ours, namespace = _origin(bucket, name, keys)
+    ours, namespace = origin_of(bucket, name, keys)
     return UnfinishedBackup(name, newest, sum(item.size for item in objects), keys, uploads, ours, namespace)
-
-
-def _origin(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str]:
-    """Return whether Tiphys started a backup, either directly or through the operator, and its namespace if known.
-
-    Operator backups and encrypted backups have a marker, except for encrypted backups of earlier versions. Others are
-    identified by ``@.json``, or by name if that file is missing.
-    """
-    marker = f"{OPERATOR_REQUESTS}/{name}"
-    if marker in bucket.keys(marker):
-        with suppress(ObjectNotFound, ObjectUnreadable, InvalidDump):  # Older markers are empty.
-            return True, str(loads(marker, bucket.get(marker)).get(NAMESPACE_FIELD) or "")
-        return True, ""
-    try:
-        if backup_prefix(name) + INSTANCE in keys:
-            content = bucket.get(backup_prefix(name) + INSTANCE)
-            if content.startswith(MAGIC):  # Only Tiphys writes this header. The key would be in tiphys.json.
-                return True, ""
-            instance = loads(INSTANCE, content)
-            return str(instance.get("dumper", "")).startswith("tiphys "), str(instance.get(NAMESPACE_FIELD) or "")
-    except (ObjectNotFound, ObjectUnreadable, InvalidDump):
-        return False, ""
-    return BACKUP_NAME.fullmatch(name) is not None and backup_prefix(name) + DONE not in keys, ""
 
 
 def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False) -> S3Source:
@@ -390,7 +357,7 @@ def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, ph
     keys = bucket.holder(backup_prefix(backup)).keys(backup_prefix(backup))
     if not keys:
         raise BadParameters(f"{bucket.url()} has no backup {backup}. {_suggest_backups(bucket, cluster, namespace)}")
-    if backup_prefix(backup) + MANIFEST not in keys and _origin(bucket, backup, list(keys))[0]:
+    if backup_prefix(backup) + MANIFEST not in keys and origin_of(bucket, backup, list(keys))[0]:
         raise StepError(
             f"{backup} has no {MANIFEST}, so it was never finished or is being deleted, and its data may be "
             f"incomplete. {_suggest_backups(bucket, cluster, namespace)}"

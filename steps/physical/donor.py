@@ -143,13 +143,13 @@ class _Session(source_server._Session):
     def _plugins(self) -> list[bytes]:
         """Answer SHOW PLUGINS, with which Oracle's operator checks a donor."""
 
-        def text(value: str) -> bytes:
-            return bytes([len(value.encode())]) + value.encode() if value else b"\xfb"
+        def text(value: str | None) -> bytes:
+            return b"\xfb" if value is None else bytes([len(value.encode())]) + value.encode()
 
         details = b"\0\x0c" + struct.pack("<HIBHBxx", 255, 1024, 0xFD, 0, 0)
         columns = [b"\3def\0\0\0" + text(name) + details for name in _PLUGIN_COLUMNS]
         plugins = self.server.backup.recording.plugins.items()
-        rows = [b"".join(map(text, (name, "ACTIVE", "", library, "GPL"))) for name, library in plugins]
+        rows = [b"".join(map(text, (name, "ACTIVE", "", library or None, "GPL"))) for name, library in plugins]
         return [bytes([len(columns)]), *columns, _EOF, *rows, _EOF]
 
     def _clone(self) -> None:

@@ -20,12 +20,18 @@ MONITOR_TIMEOUT_SECONDS = 60
 END_SECONDS = 60.0
 
 _NO_SUCH_THREAD = 1094
+_HELPERS = f"SELECT id FROM information_schema.processlist WHERE IS_USED_LOCK(CONCAT('{CLONE_LOCK}.', id)) = id"
 
 
 def take_lock(connection: Any, name: str, what: str) -> None:
     """Take one of the locks for the rest of the session. Raise Temporary if another backup holds it."""
     if query(connection, "SELECT GET_LOCK(%s, 2)", (name,)) != [(1,)]:
         raise Temporary(f"Another physical backup is reading from {what}. Wait until it has finished.")
+
+
+def mark_helper(connection: Any) -> None:
+    """Mark an additional session of a backup, so that `end_session` also kills it."""
+    query(connection, f"DO GET_LOCK(CONCAT('{CLONE_LOCK}.', CONNECTION_ID()), 0)")
 
 
 def holder(connection: Any, name: str) -> int | None:
@@ -44,11 +50,13 @@ def end_session(connection: Any, session_id: int, what: str) -> None:
 
     if holder(connection, CLONE_LOCK) != session_id:
         return
-    try:
-        query(connection, f"KILL {session_id:d}")
-    except mysql.connector.Error as error:
-        if error.errno != _NO_SUCH_THREAD:
-            raise
+    # The session waits for its helpers, which may be blocked in a write until net_write_timeout.
+    for (victim,) in [(session_id,), *query(connection, _HELPERS)]:
+        try:
+            query(connection, f"KILL {victim:d}")
+        except mysql.connector.Error as error:
+            if error.errno != _NO_SUCH_THREAD:
+                raise
     for _ in poll(END_SECONDS, interval=0.05):
         if holder(connection, CLONE_LOCK) != session_id:
             return log("clone-session-ended", server=what, session=session_id)

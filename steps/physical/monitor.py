@@ -27,10 +27,17 @@ SELECT COUNT(*) + @@innodb_redo_log_encrypt FROM information_schema.innodb_table
 """
 _STATUS = f"""
 SELECT
-  (SELECT COALESCE(SUM(sum_error_raised), 0) FROM performance_schema.events_errors_summary_global_by_error
-   WHERE error_number = {TOO_MANY_CLONES}),
+  COALESCE(
+    (SELECT SUM(sum_error_raised) FROM performance_schema.events_errors_summary_global_by_error
+     WHERE error_number = {TOO_MANY_CLONES}),
+    (SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE member_state = 'RECOVERING')),
   (SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Innodb_redo_log_current_lsn'),
-  (SELECT MIN(thread_id) FROM performance_schema.threads WHERE processlist_state LIKE 'Waiting for clone%')
+  (SELECT MIN(id) FROM information_schema.processlist WHERE state LIKE 'Waiting for clone%')
+"""
+"""Returns the number of refused clones, the LSN and a thread that waits for the backup.
+
+If the server keeps no error statistics, each recovering member counts as a refused clone. The process list of the
+Performance Schema does not show these waits.
 """
 
 

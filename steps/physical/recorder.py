@@ -31,7 +31,7 @@ MAX_OBJECTS = 2048
 READ_SECONDS = 600.0
 
 _OPENING = struct.pack("<II", protocol.VERSION, 300 | 1 << 31)
-"""The protocol version and the DDL timeout. The highest bit tells the donor not to block DDL."""
+"""The protocol version and the DDL timeout. With the highest bit set, the donor does not block DDL."""
 
 
 class Store(Protocol):

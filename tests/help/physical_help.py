@@ -14,6 +14,9 @@ from steps.dumps.layout import backup_prefix
 from steps.dumps.server_schema import Selection
 from steps.dumps.source import S3Source
 from steps.mysql.connection import query, quoted, session
+from steps.physical.donor_session import CLONE_LOCK
+from steps.physical.protocol import START
+from steps.physical.recorder import Recorder
 from steps.physical.stored import PhysicalBackup
 from tiphys.local.mysql import packages as mysql_packages
 
@@ -97,6 +100,34 @@ def contents(address):
             definition = query(connection, f"SHOW CREATE TABLE {name}")[0][1]
             found[name] = definition.partition(" ENGINE=")[0], query(connection, f"CHECKSUM TABLE {name}")[0][1]
     return found
+
+
+def at_stage(monkeypatch, stage, action):
+    """Call `action` in the recorder's main connection when a stage starts."""
+    change_stage = Recorder._change_stage
+
+    def changed(self, state):
+        change_stage(self, state)
+        if state.stage == stage and state.flags & START:
+            action()
+
+    monkeypatch.setattr(Recorder, "_change_stage", changed)
+
+
+def donor_is_free(server):
+    """Return whether a server has neither a backup's session nor archived redo."""
+    archived = [path for path in (server.folder / "data" / "#ib_archive").rglob("ib_log_*") if path.is_file()]
+    return sql(server.address, f"SELECT IS_USED_LOCK('{CLONE_LOCK}')") == [(None,)] and not archived
+
+
+def s3_environment(bucket):
+    return {
+        "S3_ENDPOINT": bucket.client.meta.endpoint_url,
+        "S3_REGION": "us-east-1",
+        "S3_BUCKET": bucket.name,
+        "AWS_ACCESS_KEY_ID": "key",
+        "AWS_SECRET_ACCESS_KEY": "secret-of-tests",
+    }
 
 
 def gtids(address):

@@ -1,10 +1,50 @@
 """Physical backups of a real server in a real S3, and real clones from them."""
 
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
 import pytest
 from mysql_group import ROOT
-from physical_help import COPY, DONOR, KEY, SOURCE, clone_from, clone_server, contents, fill, gtids, opened, sql, take
+from physical_help import (
+    COPY,
+    DONOR,
+    KEY,
+    SOURCE,
+    at_stage,
+    clone_from,
+    clone_server,
+    contents,
+    donor_is_free,
+    fill,
+    gtids,
+    opened,
+    s3_environment,
+    sql,
+    take,
+)
+from waiting import eventually
 
+from steps.backup.decrypt import FolderTarget, decrypt_files
+from steps.dumps.catalog import find_backup, read_catalog
+from steps.dumps.encryption import MAGIC
+from steps.dumps.layout import backup_prefix
+from steps.dumps.manifest import MANIFEST, NotADump
+from steps.errors import Refused, StepError, Temporary
+from steps.health.backup_status import backup_status
+from steps.mysql.connection import query, session
+from steps.physical import monitor, protocol
 from steps.physical.donor import serve
+from steps.physical.protocol import Stage
+from steps.physical.stored import DamagedObject
+from steps.physical.unpack import unpack
+from steps.prune_backups.retention import Decision
+from steps.s3.inventory import list_uploads
+from steps.verify_backup.objects import check_objects
+from tiphys.fleet.stored import Manifests, StoredCluster
+from tiphys.runs.backups import page
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -35,3 +75,177 @@ def test_server_that_clones_the_donor_has_the_data_and_gtids_of_the_source(store
         assert contents(COPY) == contents(SOURCE) != {}
         assert gtids(COPY) == stored.manifest.gtid_executed == stored.manifest.gtid_after != ""
     assert vars(stored.root_account()) == {"user": "root", "host": "%", "password": ROOT.password}
+
+
+def step(bucket, tmp_path, *arguments):
+    environment = {**os.environ, **s3_environment(bucket), "STEP_OUTPUTS": str(tmp_path / "outputs")}
+    command = [sys.executable, "-m", "steps.cli", *arguments]
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+
+
+def leftovers(bucket, cluster):
+    return [key for key in bucket.keys("") if f"/{cluster}-" in key] + list_uploads(bucket, "")
+
+
+def test_manifest_has_what_a_restore_must_check_and_no_secret(stored, bucket):
+    names = ("version", "version_compile_os", "version_compile_machine", "innodb_page_size", "collation_server")
+    (values,) = sql(SOURCE, f"SELECT {', '.join(f'@@{name}' for name in names)}")
+    assert [stored.recording.settings[name] for name in names] == list(map(str, values))
+    assert stored.recording.settings["character_set_server"] == "utf8mb4"
+    assert (stored.recording.plugins["clone"], stored.recording.encrypted_tablespaces) == ("mysql_clone.so", 0)
+    prefix = backup_prefix(stored.manifest.name)
+    assert ROOT.password.encode() not in bucket.get(prefix + MANIFEST)
+    assert all(bucket.head(prefix + name, len(MAGIC)) == MAGIC for name in stored.manifest.files)
+    assert check_objects(bucket, prefix, stored.manifest, 2).damaged == ()
+    assert not bucket.keys("asked/") | bucket.keys("readers/")
+
+
+def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored, bucket, tmp_path):
+    name, cluster = stored.manifest.name, stored.manifest.cluster
+    catalog = read_catalog(bucket)
+    (backup,) = catalog.latest(cluster, "tiphys", physical=True)
+    assert (backup.method, backup.rows, backup.gtid_after) == ("physical", None, stored.manifest.gtid_after)
+    assert catalog.latest(cluster, "tiphys") == []
+    assert backup_status({"metadata": {"name": cluster, "namespace": "tiphys"}}, catalog).name == name
+    with ThreadPoolExecutor(1) as pool:
+        assert StoredCluster(Manifests(bucket, pool), "tiphys", cluster).last_backup().at == backup.begin
+    shown = "\n".join(page(backup, stored.manifest, Decision(name, True, ("the newest",)), catalog.at, bucket.name))
+    assert "physical" in shown and "utf8mb4_0900_ai_ci" in shown
+    for wanted in (name, "latest"):
+        assert find_backup(bucket, wanted, cluster, "tiphys", physical=True).prefix == backup_prefix(name)
+        with pytest.raises(NotADump, match=f"{name} is a physical backup"):
+            find_backup(bucket, wanted, cluster, "tiphys")
+    with pytest.raises(NotADump, match="unpack-backup"):
+        decrypt_files(stored.source, FolderTarget(tmp_path))
+
+
+def test_donor_refuses_a_wrong_password_and_a_connection_without_tls(stored, tmp_path):
+    with serve(stored, DONOR) as donor:
+        for options in ({"password": "wrong"}, {"clause": "REQUIRE NO SSL"}):
+            with pytest.raises(StepError, match="Access denied"):
+                clone_from(donor, tmp_path / "data", **options)
+        assert donor.stage == ""
+        with session(DONOR, donor.port, donor.credentials) as connection:
+            assert ("clone", "ACTIVE", "", "mysql_clone.so", "GPL") in query(connection, "SHOW PLUGINS")
+
+
+def test_damaged_object_stops_clone_and_unpacking_with_its_name(stored, bucket, tmp_path):
+    name = stored.recording.objects[0].name
+    key = backup_prefix(stored.manifest.name) + name
+    content = bucket.get(key)
+    bucket.put(key, content[:-40] + bytes([content[-40] ^ 1]) + content[-39:])
+    try:
+        with serve(stored, DONOR) as donor, pytest.raises(StepError, match=name):
+            clone_from(donor, tmp_path / "data")
+        assert (donor.failure.name, donor.completed) == (name, 0)
+        with pytest.raises(DamagedObject, match=name):
+            unpack(stored, tmp_path / "unpacked", 2, lambda size: None)
+        assert not list((tmp_path / "unpacked").iterdir())
+        bucket.delete(key)
+        with pytest.raises(DamagedObject, match=f"{name} is missing"), serve(stored, DONOR):
+            pass
+    finally:
+        bucket.put(key, content)
+
+
+def test_unpacking_refuses_a_directory_that_is_not_empty(stored, tmp_path):
+    (tmp_path / "mine").touch()
+    with pytest.raises(Refused, match="not empty"):
+        unpack(stored, tmp_path, 2, lambda size: None)
+    assert [path.name for path in tmp_path.iterdir()] == ["mine"]
+
+
+def test_rows_in_another_engine_are_refused_but_an_empty_table_is_not(original, bucket):
+    sql(SOURCE, "CREATE TABLE shop.old (id INT) ENGINE=MyISAM")
+    try:
+        with session(SOURCE, 3306, ROOT) as connection:
+            monitor.check_donor(connection, "demo-0")
+        sql(SOURCE, "INSERT INTO shop.old VALUES (1)")
+        with pytest.raises(Refused, match=r"shop\.old \(MyISAM\)"):
+            take(bucket, cluster="myisam")
+    finally:
+        sql(SOURCE, "DROP TABLE shop.old")
+    assert not leftovers(bucket, "myisam")
+
+
+def test_backup_without_a_key_prints_the_command_that_creates_one(original, bucket):
+    with pytest.raises(Refused, match="kubectl -n tiphys create secret generic tiphys-backup-key"):
+        take(bucket, keyring=None)
+
+
+def test_physical_backup_with_exclude_is_refused(bucket, tmp_path):
+    result = step(bucket, tmp_path, "backup", "--namespace=a", "--cluster=b", "--method=physical", "--exclude=logs")
+    assert result.returncode == 2 and "copies the whole server" in result.stderr
+
+
+def test_unknown_descriptor_format_is_refused_and_the_donor_is_released(original, bucket, monkeypatch):
+    at_stage(monkeypatch, Stage.PAGE_COPY, lambda: monkeypatch.setattr(protocol, "DESCRIPTOR_FORMAT", 99))
+    with pytest.raises(Refused, match="descriptor format 100"):
+        take(bucket, cluster="format")
+    assert donor_is_free(original) and not leftovers(bucket, "format")
+
+
+def test_backup_gives_way_if_another_server_needs_the_donor(original, bucket, monkeypatch, tmp_path):
+    source = SimpleNamespace(host=SOURCE, port=3306, credentials=ROOT)
+
+    def member_asks():
+        with pytest.raises(StepError, match="Too many concurrent clone"):
+            clone_from(source, tmp_path / "first")
+        eventually(lambda: donor_is_free(original), "the backup to give way")
+
+    at_stage(monkeypatch, Stage.PAGE_COPY, member_asks)
+    with pytest.raises(StepError, match="another server needs to clone") as raised:
+        take(bucket, cluster="yields")
+    assert raised.value.exit_code == 1 and not leftovers(bucket, "yields")
+
+
+def test_stalled_upload_releases_the_donor_before_the_upload_returns(original, bucket, monkeypatch):
+    put, released = bucket.put, []
+
+    def stall(key, content):
+        if "file-copy.0" in key and not released:
+            monkeypatch.setattr(monitor, "STALL_SECONDS", 0.1)
+            released.append(eventually(lambda: donor_is_free(original), "the donor to be released"))
+        put(key, content)
+
+    monkeypatch.setattr(bucket, "put", stall)
+    with pytest.raises(Temporary, match="S3 has not accepted an upload"):
+        take(bucket, cluster="stalled")
+    assert released and not leftovers(bucket, "stalled")
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("limits", "statement", "message"),
+    [
+        ({"REDO_BYTES": 1000, "REDO_SHARE": 0}, "UPDATE shop.orders SET k = k + 1", "of redo in its data volume"),
+        ({"BLOCKED_SECONDS": 0.1}, "ALTER TABLE shop.orders ADD INDEX (k, id)", "delayed a DDL statement"),
+    ],
+)
+def test_backup_that_burdens_the_donor_is_ended(original, bucket, monkeypatch, limits, statement, message):
+    for name, value in limits.items():
+        monkeypatch.setattr(monitor, name, value)
+
+    def burden():
+        sql(SOURCE, statement)
+        eventually(lambda: donor_is_free(original), "the backup to end", 30)
+
+    at_stage(monkeypatch, Stage.PAGE_COPY, burden)
+    with pytest.raises(Temporary, match=message):
+        take(bucket, cluster="burden")
+    assert donor_is_free(original) and not leftovers(bucket, "burden")
+
+
+@pytest.mark.soak
+def test_plain_mysqld_starts_on_an_unpacked_backup(original, bucket, tmp_path):
+    result = step(bucket, tmp_path, "unpack-backup", f"--backup={take(bucket).name}", f"--to={tmp_path / 'data'}")
+    assert result.returncode == 0, result.stderr
+    with clone_server(tmp_path / "copy", COPY, tmp_path / "data", settings="[mysqld]\nmysqlx=OFF\n"):
+        assert (contents(COPY), gtids(COPY)) == (contents(SOURCE), gtids(SOURCE))
+
+
+@pytest.mark.soak
+def test_server_without_the_clone_plugin_is_refused(original, bucket):
+    sql(SOURCE, "UNINSTALL PLUGIN clone")
+    with pytest.raises(Refused, match="INSTALL PLUGIN clone"):
+        take(bucket)

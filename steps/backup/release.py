@@ -1,0 +1,51 @@
+"""The release-donor step, which ends the clone session of a physical backup whose pod was killed or lost."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from steps.declare import parameter, step, target_options
+from steps.errors import Temporary
+from steps.kube import client
+from steps.log import log
+from steps.mysql.connection import SERVER_PORT, Credentials, root_credentials, session
+from steps.mysql.topology import server_addresses
+from steps.physical.donor_session import CLONE_LOCK, MONITOR_TIMEOUT_SECONDS, abandoned_session, end_session, holder
+from steps.polling import poll
+
+
+@dataclass(frozen=True)
+class ReleaseDonorOutputs:
+    ended: int = parameter("Number of sessions that were ended.")
+
+
+@step("release-donor")
+@target_options
+def release_donor(namespace: str, cluster: str) -> ReleaseDonorOutputs:
+    """End the sessions that interrupted physical backups left on a cluster's servers, and free their archived redo.
+
+    Running backups and clones between members are not affected.
+    """
+    kube = client.connect(namespace)
+    if (resource := kube.find("innodbclusters", cluster)) is None:
+        return ReleaseDonorOutputs(0)
+    credentials, ended = root_credentials(kube, resource), 0
+    for pod, address in server_addresses(kube.servers(cluster)).items():
+        try:
+            ended += bool(address) and release(address, credentials, pod)
+        except Temporary as error:  # A server that is down has no sessions, and the others must still be checked.
+            log("clone-session-not-ended", server=pod, why=str(error))
+    return ReleaseDonorOutputs(ended)
+
+
+def release(address: str, credentials: Credentials, pod: str) -> bool:
+    """End an abandoned session on one server. Return whether there was one."""
+    with session(address, SERVER_PORT, credentials, what=pod) as connection:
+        # If the step's node was lost, the backup seems to be running until its monitoring session times out.
+        for _ in poll(MONITOR_TIMEOUT_SECONDS + 10, interval=0.5):
+            if abandoned := abandoned_session(connection):
+                end_session(connection, abandoned, pod)
+                return True
+            if holder(connection, CLONE_LOCK) is None:
+                break
+    return False
