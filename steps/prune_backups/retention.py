@@ -2,7 +2,7 @@
 
 The keep rules select backups, and the limits then remove some of those. Regardless of the rules, these backups are
 always kept: the newest, the newest that passed verification, the newest that has not failed verification, and any
-backup that is being read.
+backup that is being read. All of this applies to dumps and physical backups separately.
 """
 
 from __future__ import annotations
@@ -76,6 +76,7 @@ class Candidate:
         read: Whether the backup is currently being read.
         selection: The schemas and tables that the backup is limited to. Empty for a full backup.
         verdict_unreadable: Whether one of the backup's verification records cannot be read.
+        physical: Whether it is a physical backup instead of a dump.
     """
 
     name: str
@@ -84,6 +85,7 @@ class Candidate:
     read: bool = False
     selection: str = ""
     verdict_unreadable: bool = False
+    physical: bool = False
 
 
 @dataclass(frozen=True)
@@ -98,12 +100,13 @@ class Decision:
 def decide(candidates: Sequence[Candidate], rules: RetentionRules, now: datetime) -> list[Decision]:
     """Return a decision for each backup of one cluster, newest first.
 
-    The rules are applied to each selection separately, so that a partial backup never displaces a full one.
+    The rules are applied to each kind and selection separately, so that a partial backup never displaces a full one,
+    and a physical backup never displaces a dump.
     """
     ordered = _newest_first(candidates)
-    by_selection: dict[str, list[Candidate]] = {}
+    by_selection: dict[tuple[bool, str], list[Candidate]] = {}
     for candidate in ordered:
-        by_selection.setdefault(candidate.selection, []).append(candidate)
+        by_selection.setdefault((candidate.physical, candidate.selection), []).append(candidate)
     decisions = {decision.name: decision for group in by_selection.values() for decision in _decide(group, rules, now)}
     return [decisions[candidate.name] for candidate in ordered]
 

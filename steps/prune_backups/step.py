@@ -221,6 +221,7 @@ def _candidate(backup: Backup, leases: dict[str, list[str]]) -> Candidate:
         backup.name in leases,
         backup.selection,
         backup.verification_unreadable,
+        backup.physical,
     )
 
 

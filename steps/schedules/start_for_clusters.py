@@ -12,6 +12,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from itertools import product
 
 import click
 
@@ -50,6 +51,10 @@ TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
 
 FAILED = ("Failed", "Error")
 
+WEEKLY_BACKUP = "tiphys.dev/weekly-backup"
+"""Annotation with the parameters of a second backup, which the nightly schedule starts on one `day` of the week."""
+WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+
 
 @dataclass(frozen=True)
 class StartForClustersOutputs:
@@ -84,7 +89,8 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     A cluster opts in with the label tiphys.dev/backups: "on" or tiphys.dev/game-day: "on".
 
     Each run uses the template's default parameters, overridden by the cluster's annotation tiphys.dev/TEMPLATE. For
-    example, set tiphys.dev/backup to exclude=logs.* to exclude a schema.
+    example, set tiphys.dev/backup to exclude=logs.* to exclude a schema. The annotation tiphys.dev/weekly-backup adds
+    a second backup on one day of the week, such as day=sunday method=tiphys.
 
     Labels and annotations can also be declared in the ConfigMap tiphys-clusters.
     """
@@ -101,11 +107,11 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
     manifest = kube.get("workflowtemplates", template)
     day = scheduled_day(kube.find("workflows", workflow))
     problems, names, created, all_temporary = list[str](), list[str](), 0, True
-    for cluster in clusters:
+    for cluster, build in product(clusters, (new_workflow, weekly_workflow)):
         try:
-            wanted = new_workflow(manifest, cluster, day)
-            names.append(str(wanted["metadata"]["name"]))
-            created += create_run(kube, wanted)
+            if wanted := build(manifest, cluster, day):
+                names.append(str(wanted["metadata"]["name"]))
+                created += create_run(kube, wanted)
         except StepError as error:
             all_temporary = all_temporary and isinstance(error, Temporary)
             problems.append(f"{cluster['metadata']['name']}: {error}")
@@ -167,8 +173,28 @@ def new_workflow(template: Object, cluster: Object, day: str) -> Object:
     Raises:
         BadParameters: The cluster's annotation sets a parameter that the template does not have.
     """
+    return _workflow(template, cluster, day, annotated_parameters(template, cluster))
+
+
+def weekly_workflow(template: Object, cluster: Object, day: str) -> Object | None:
+    """Return the cluster's additional backup if one is due on this day. It inherits no parameter of the nightly one.
+
+    Raises:
+        BadParameters: The annotation is invalid. This is reported on every day.
+    """
+    if template["metadata"]["name"] != BACKUP or not (values := _read_annotation(template, cluster, WEEKLY_BACKUP)):
+        return None
+    wanted = values.pop("day", "sunday")
+    matches = [number for number, name in enumerate(WEEKDAYS) if len(wanted) > 1 and name.startswith(wanted.lower())]
+    if not matches:
+        raise BadParameters(f"its annotation {WEEKLY_BACKUP} has day={wanted!r:.40}; expected a weekday such as sunday")
+    is_due = datetime.strptime(day, "%Y%m%d").replace(tzinfo=UTC).weekday() in matches
+    return _workflow(template, cluster, f"{day}-weekly", values) if is_due else None
+
+
+def _workflow(template: Object, cluster: Object, suffix: str, parameters: Mapping[str, str]) -> Object:
     name, target = str(template["metadata"]["name"]), str(cluster["metadata"]["name"])
-    values = {**annotated_parameters(template, cluster), **FIXED_PARAMETERS[name], "cluster": target}
+    values = {**parameters, **FIXED_PARAMETERS[name], "cluster": target}
     labels = {
         "app.kubernetes.io/part-of": "tiphys",
         TRIGGER_LABEL: "schedule",
@@ -179,7 +205,7 @@ def new_workflow(template: Object, cluster: Object, day: str) -> Object:
     return {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "Workflow",
-        "metadata": {"name": f"{name}-{target}-{day}", "labels": labels},
+        "metadata": {"name": f"{name}-{target}-{suffix}", "labels": labels},
         "spec": {
             "workflowTemplateRef": {"name": name},
             "arguments": {"parameters": [{"name": key, "value": value} for key, value in sorted(values.items())]},
@@ -197,13 +223,17 @@ def annotated_parameters(template: Object, cluster: Object) -> dict[str, str]:
     Raises:
         BadParameters: The annotation is malformed or sets an unknown parameter.
     """
+    return _read_annotation(template, cluster, f"tiphys.dev/{template['metadata']['name']}")
+
+
+def _read_annotation(template: Object, cluster: Object, key: str) -> dict[str, str]:
     name = str(template["metadata"]["name"])
-    key = f"tiphys.dev/{name}"
     text = str((cluster["metadata"].get("annotations") or {}).get(key) or "")
     if name == PRUNE or not text:
         return {}
     known = [str(declared["name"]) for declared in template["spec"].get("arguments", {}).get("parameters") or []]
     allowed = [candidate for candidate in known if candidate not in ("cluster", *FIXED_PARAMETERS[name])]
+    allowed += ["day"] if key == WEEKLY_BACKUP else []
     found: dict[str, str] = {}
     try:
         words = shlex.split(text)
@@ -266,7 +296,7 @@ def _age_problems(kube: Kube, clusters: Sequence[Object], template: str, limit: 
         name, namespace = str(cluster["metadata"]["name"]), str(cluster["metadata"]["namespace"])
         before = kube.all("workflows", f"{CLUSTER_LABEL}={name},{TEMPLATE_LABEL}={template}")
         first = not [run for run in before if run["metadata"]["name"] not in runs]
-        problem = age_problem(catalog, catalog.latest(name, namespace), template, limit, first)
+        problem = age_problem(catalog, catalog.latest(name, namespace, physical=True), template, limit, first)
         log("backup-age-checked", cluster=name, problem=problem)
         problems += [f"{name}: {problem}"] if problem else []
     return problems

@@ -128,18 +128,22 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
         if name == "latest":
             if source_cluster is None:
                 raise ToolError("`latest` needs a cluster: add --cluster NAME")
-            matches = catalog.latest(source_cluster, cluster.namespace)
+            matches = catalog.latest(source_cluster, cluster.namespace, physical=True)
         if not matches:
             raise ToolError(_explain_missing(catalog, name, source_cluster))
         backup, decision = matches[0], _decisions(cluster, bucket, catalog)[matches[0].name]
-        manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST))
+        manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
         bucket_name, span = bucket.name, _spans(bucket, [backup]).get(backup.name)
     if output == "table":
         click.echo("\n".join(page(backup, manifest, decision, catalog.at, bucket_name, bucket.prefix)))
         if span:
             click.echo(f"With -p until=TIME: {span_text(span)}")
     else:
-        more = {"files": len(manifest.files), "tables": manifest.tables, "keyless": manifest.keyless}
+        more: dict[str, Any] = {"files": len(manifest.files), "tables": manifest.tables, "keyless": manifest.keyless}
+        if manifest.physical:
+            more["physical"] = {
+                key: manifest.physical.get(key) for key in ("settings", "plugins", "encryptedTablespaces")
+            }
         _print({**values_of(backup, decision), **more, "recoverable": span_values(span)}, output)
 
 

@@ -1,0 +1,44 @@
+"""Checks that a backup key exists if a cluster schedules physical backups, which cannot be written without one."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from steps.dumps.encryption import SECRET
+from steps.mysql.innodbcluster import BACKUPS_LABEL
+from tiphys.install.findings import ERROR, OK, Finding
+from tiphys.install.kube import Kube, Object
+from tiphys.runs.declared import clusters_with_declared
+from tiphys.runs.errors import ToolError
+
+_ANNOTATIONS = ("tiphys.dev/backup", "tiphys.dev/weekly-backup")
+_PHYSICAL = re.compile(r"""\bmethod=["']?physical\b""", re.IGNORECASE)
+
+
+def check(kube: Kube) -> Iterator[Finding]:
+    """Yield a finding if a cluster schedules physical backups. Other checks report missing CRDs and permissions."""
+    wanted = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}}
+    try:
+        names = ", ".join(with_physical_backups(clusters_with_declared(kube.cluster)))
+        secret = kube.find(wanted) if names else None
+    except ToolError:
+        return
+    if secret and (secret.get("data") or {}).get("key"):
+        yield Finding("backup key", OK, f"Secret {SECRET} has a key for the physical backups of {names}")
+    elif names:
+        command = (
+            f"kubectl -n {kube.namespace} create secret generic {SECRET} \\",
+            '  --from-literal=key="$(openssl rand -base64 32)"',
+        )
+        yield Finding("backup key", ERROR, f"the physical backups of {names} need a key in Secret {SECRET}", command)
+
+
+def with_physical_backups(clusters: Sequence[Object]) -> list[str]:
+    """Return the names of the clusters whose nightly or weekly backup is a physical one."""
+    return [
+        str(meta["name"])
+        for meta in (cluster["metadata"] for cluster in clusters)
+        if (meta.get("labels") or {}).get(BACKUPS_LABEL) == "on"
+        and any(_PHYSICAL.search((meta.get("annotations") or {}).get(key) or "") for key in _ANNOTATIONS)
+    ]
