@@ -46,6 +46,8 @@ from steps.verify_backup.objects import check_objects
 from tiphys.fleet.stored import Manifests, StoredCluster
 from tiphys.runs.backups import page
 
+PLAIN = "[mysqld]\nmysqlx=OFF\nskip-name-resolve\n"
+
 
 @pytest.fixture(scope="module", autouse=True)
 def key():
@@ -240,7 +242,7 @@ def test_backup_that_burdens_the_donor_is_ended(original, bucket, monkeypatch, l
 def test_plain_mysqld_starts_on_an_unpacked_backup(original, bucket, tmp_path):
     result = step(bucket, tmp_path, "unpack-backup", f"--backup={take(bucket).name}", f"--to={tmp_path / 'data'}")
     assert result.returncode == 0, result.stderr
-    with clone_server(tmp_path / "copy", COPY, tmp_path / "data", settings="[mysqld]\nmysqlx=OFF\n"):
+    with clone_server(tmp_path / "copy", COPY, tmp_path / "data", settings=PLAIN):
         assert (contents(COPY), gtids(COPY)) == (contents(SOURCE), gtids(SOURCE))
 
 

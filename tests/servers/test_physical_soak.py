@@ -78,7 +78,7 @@ for name in ["latest", *(name for name in bucket.folders("backups/") if name.sta
     else:
         sys.exit(f"{name} was accepted")
 """
-_numbers = count()
+_numbers = count(3)
 
 
 @pytest.fixture(autouse=True)
