@@ -7,6 +7,7 @@ from hera.workflows import Steps, WorkflowTemplate
 from steps.deploy_cluster.step import deploy_cluster
 from steps.restore.create_copy import create_copy
 from steps.restore.find_backup import find_backup
+from steps.restore.physical.step import clone_backup
 from steps.restore.step import restore
 from workflows.forms import grouped
 from workflows.pack import call, container, runbook, workflow_parameters
@@ -23,6 +24,8 @@ and row counts are checked. If a restore is interrupted, run it again to continu
 With `create`, set `like=backup` to give the new cluster the storage, resources, settings, TLS, placement and service
 account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
+A physical backup is restored only as a whole, with `create`. The new cluster's first server clones it.
+
 With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
 
 It can also read dumps from MySQL Shell and from Oracle's operator (MySQLBackup) in a folder under `backups/`.
@@ -30,6 +33,7 @@ It can also read dumps from MySQL Shell and from Oracle's operator (MySQLBackup)
 
 CREATE = "{{workflow.parameters.create}} == true"
 COPY = CREATE + " && '{{workflow.parameters.like}}' != ''"
+CLONE = CREATE + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"
 
 
 def build() -> WorkflowTemplate:
@@ -54,12 +58,14 @@ def build() -> WorkflowTemplate:
         find_container = container(
             find_backup, s3=True, backup_key=True, size=READING
         )  # This step may analyze the binlog archive.
+        clone_container = container(clone_backup, s3=True, backup_key=True, size=MOVING)
         copy_container = container(create_copy, s3=True, backup_key=True, size=READING)
         deploy_container = container(deploy_cluster)
         restore_container = container(restore, s3=True, backup_key=True, size=MOVING)
         restore_container.name = "restore-backup"
         with Steps(name="restore"):
             call(find_backup, find_container, when=CREATE)
+            call(clone_backup, clone_container, when=CLONE, values={"backup": _found("found")})
             for_copy = {"backup": "found", "start-with": "servers", "version": "version", "mycnf": "overrides"}
             call(create_copy, copy_container, when=COPY, values={key: _found(name) for key, name in for_copy.items()})
             from_backup = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}

@@ -16,6 +16,7 @@ from steps.binlogs.sql.tokens import Name
 from steps.binlogs.survey import survey
 from steps.dumps.catalog import FAIL, Backup
 from steps.dumps.encryption import Keyring
+from steps.dumps.metadata import RestorePlan
 from steps.errors import Refused, StepError, Temporary
 from steps.log import log
 from steps.mysql.gtid import Gtid, GtidSet
@@ -83,6 +84,7 @@ class RecoveryPlan:
         last: The last transaction to replay, or None if the backup already contains everything.
         following: The first transaction after the target, or None if it is not archived.
         only: If not empty, only these tables are loaded and replayed, without accounts, views and stored programs.
+        baseline: The definitions that a server cloned from a physical backup, which does not record them.
     """
 
     archive: Archive
@@ -94,6 +96,7 @@ class RecoveryPlan:
     last: Commit | None
     following: Commit | None
     only: frozenset[Name] = frozenset()
+    baseline: RestorePlan | None = None
 
 
 def plan_recovery(
@@ -167,6 +170,11 @@ def holds_more(backup: Backup, other: Backup) -> bool:
     return set(backup.exclude) < set(other.exclude)
 
 
+def _most_gtids(backup: Backup) -> GtidSet:
+    """Return all transactions that a backup may contain. The exact set of a physical backup is not recorded."""
+    return gtids_of(backup) | GtidSet.parse(backup.gtid_after)
+
+
 def _check_gaps(extent: Extent, backup: Backup, wanted: GtidSet, backups: Sequence[Backup]) -> None:
     """Refuse to replay across a gap, or onto a backup that was created while the binlog archive was out of date."""
     span = span_of(backup, extent)
@@ -196,7 +204,7 @@ def _check_coverage(extent: Extent, newest: Backup, target: RecoveryTarget) -> N
         raise NotArchivedYet.because(
             [f"{ends}, before {iso(target.until)}. Set until=latest to replay the whole archive"]
         )
-    in_backup = gtids_of(newest)
+    in_backup = _most_gtids(newest)
     reached = extent.last.known.contains(in_backup) and (is_confirmed(newest, extent) or in_backup == extent.last.known)
     if target.is_latest and not reached and not (target.skip and belongs_to(newest, extent.archive.history)):
         raise NotArchivedYet.because(
@@ -250,7 +258,7 @@ def _choose_backups(
         backup
         for backup in backups
         if (span := span_of(backup, extent))
-        and allowed.contains(gtids_of(backup))
+        and allowed.contains(_most_gtids(backup))
         and (target.until is None or span.begin <= target.until)
     ]
     if not usable:

@@ -68,6 +68,12 @@ def plan_tables(
     )
 
 
+def defer_tables(plan: RecoveryPlan, patterns: Sequence[str]) -> Request:
+    """Fix the transactions to replay on a physical backup. Its tables are unknown until a server has cloned it."""
+    point = _describe_point(plan)
+    return Request(secrets.token_hex(4), plan.backup.name, str(plan.gtids), point, (), patterns=tuple(patterns))
+
+
 def _describe_point(plan: RecoveryPlan) -> str:
     point = f"{iso(plan.last.time)} ({plan.last.gtid})" if plan.last else f"backup {plan.backup.name}"
     return f"{point}, without {plan.skipped}" if plan.skipped else point

@@ -40,6 +40,19 @@ def describe_plan(request: Request, load: RestorePlan, transactions: int, live: 
     return "\n  ".join(lines)
 
 
+def describe_deferred_plan(request: Request, transactions: int, replace: bool) -> str:
+    """Return the plan for a physical backup, whose tables are not known yet."""
+    lines = [
+        f"recover the tables that match {join_names(list(request.patterns))} as of {request.point}",
+        f"restore all of the physical backup {request.backup} on a scratch server, and check the names there",
+        f"replay up to {_count(transactions, 'transaction')}",
+        "replace or create those tables; later changes remain only in the old tables, which are kept"
+        if replace
+        else "copy the tables to side schemas; no live table is changed",
+    ]
+    return "\n  ".join(lines)
+
+
 def describe_side_schemas(connection: Any, request: Request, plan: RestorePlan) -> str:
     """Return the summary of a recovery without replace, with the SQL to compare, merge and drop the tables."""
     live = read_existing_objects(connection).tables

@@ -33,6 +33,7 @@ class Request:
         tables: The tables to recover, with their names at that point.
         needed: Further tables that only the scratch server needs.
         child_keys: The foreign keys that other tables had to `tables` at that point.
+        patterns: For a physical backup, the patterns that are resolved after the scratch server has cloned it.
     """
 
     id: str
@@ -42,6 +43,7 @@ class Request:
     tables: tuple[Name, ...]
     needed: tuple[Name, ...] = ()
     child_keys: tuple[ChildKey, ...] = ()
+    patterns: tuple[str, ...] = ()
 
     @property
     def side_schemas(self) -> dict[str, str]:
@@ -68,12 +70,13 @@ class Request:
     @classmethod
     def decode(cls, text: str) -> Request:
         try:
-            id, backup, gtids, point, tables, needed, keys = json.loads(zlib.decompress(base64.urlsafe_b64decode(text)))
+            fields = json.loads(zlib.decompress(base64.urlsafe_b64decode(text)))
+            id, backup, gtids, point, tables, needed, keys, *patterns = fields
             child_keys = tuple(
                 ChildKey(Name(*child), ForeignKey(name, tuple(columns), Name(*parent), tuple(referenced), actions))
                 for child, (name, columns, parent, referenced, actions) in keys
             )
             names = [tuple(map(Name._make, each)) for each in (tables, needed)]
-            return cls(id, backup, gtids, point, names[0], names[1], child_keys)
+            return cls(id, backup, gtids, point, names[0], names[1], child_keys, tuple(*patterns))
         except (ValueError, TypeError, zlib.error) as error:
             raise BadParameters("request is not valid. Pass the output request of recover-preflight.") from error

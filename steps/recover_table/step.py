@@ -6,14 +6,16 @@ import re
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
+from dataclasses import replace as replaced
 
 import click
 
 from steps.backup.step import PATTERNS
 from steps.binlogs.impact.checks import TransactionRefused
 from steps.binlogs.impact.partial import narrowed
-from steps.binlogs.plan import RecoveryPlan, RecoveryTarget
+from steps.binlogs.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget
 from steps.declare import option, parameter, step, target_options
+from steps.dumps.catalog import finished_backups
 from steps.dumps.layout import backup_prefix
 from steps.dumps.leases import read_lease
 from steps.dumps.metadata import read_plan
@@ -21,7 +23,7 @@ from steps.dumps.name_pattern import split_patterns
 from steps.dumps.restore_state import read_restores
 from steps.dumps.scope import read_existing_objects
 from steps.dumps.source import S3Source
-from steps.errors import BadParameters, Incomplete, Refused, StepError
+from steps.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.kube.declared import with_declared
@@ -34,15 +36,16 @@ from steps.options import workflow as workflow_option
 from steps.parameters import OBJECT_NAME
 from steps.polling import poll
 from steps.recover_table import report
-from steps.recover_table.plan import plan_tables
+from steps.recover_table.plan import defer_tables, plan_tables
 from steps.recover_table.request import ENCODED, NAME, Request
 from steps.recover_table.transfer import TemporaryDump, Transfer
 from steps.restore.indexes import ALTER_TIMEOUT_SECONDS
 from steps.restore.load import RestoreOutputs
+from steps.restore.physical.baseline import continuing, read_baseline
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
 from steps.restore.step import find_primary, on_primary
-from steps.restore.swap_catalog import read_catalog
+from steps.restore.swap_catalog import Attached, read_catalog
 from steps.restore.unlogged import never_alone
 from steps.s3.bucket import Bucket
 from steps.termination import fail_on_sigterm
@@ -127,13 +130,16 @@ def recover_preflight(
         raise Refused.because(reasons)
     with find_primary(kube, cluster).session() as connection:
         live = read_existing_objects(connection)
-        in_use = read_catalog(connection, live.schemas).attached if replace else frozenset()
     with closing(Bucket.from_environment(connections=16)) as bucket:
         recovery = _find_plan(kube, bucket, cluster, backup, target)
-        dump = read_plan(S3Source(bucket, backup_prefix(recovery.backup.name)))
-        request = plan_tables(recovery, dump, patterns, in_use)
-    load = narrowed(dump, request.applied_to(recovery).only)
-    plan = report.describe_plan(request, load, len(recovery.gtids), live.tables, replace)
+        if recovery.backup.physical:
+            request = defer_tables(recovery, patterns)
+            plan = report.describe_deferred_plan(request, len(recovery.gtids), replace)
+        else:
+            dump = read_plan(S3Source(bucket, backup_prefix(recovery.backup.name)))
+            request = plan_tables(recovery, dump, patterns, _in_use(kube, cluster, replace))
+            load = narrowed(dump, request.applied_to(recovery).only)
+            plan = report.describe_plan(request, load, len(recovery.gtids), live.tables, replace)
     log("plan-made", plan=plan, dry_run=dry_run)
     production = (resource["metadata"].get("labels") or {}).get(ENVIRONMENT_LABEL) == "production"
     return RecoverPreflightOutputs(not dry_run, production and replace and not dry_run, request.encode(), plan)
@@ -164,7 +170,7 @@ def recover_table(
     planned = Request.decode(request)
     kube = client.connect(namespace)
     with closing(Bucket.from_environment()) as bucket, fail_on_sigterm(), without_row_values():
-        transfer = _recover_on_scratch(kube, bucket, cluster, workflow, planned, target)
+        transfer = _recover_on_scratch(kube, bucket, cluster, workflow, planned, target, replace)
 
         def swap(live: Target) -> RestoreOutputs:
             with ExitStack() as stack:
@@ -209,15 +215,32 @@ def _parse_target(
 
 
 def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: RecoveryTarget) -> RecoveryPlan:
-    plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube)
+    """Plan the recovery. ``latest`` prefers a dump, from which only the necessary tables are loaded."""
+    try:
+        plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube)
+    except (Temporary, NotArchivedYet):
+        raise
+    except StepError:
+        backups = [item for item in finished_backups(bucket) if backup == item.name or item.cluster == cluster]
+        if not (physical := [item.name for item in backups if item.physical]):
+            raise
+        plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube, physical=physical)
     if (plan.backup.namespace, plan.backup.cluster) != (kube.namespace, cluster):
         owner = f"{plan.backup.namespace}/{plan.backup.cluster}"
         raise BadParameters(f"{backup} is a backup of {owner}, not of {cluster}. Omit `backup`, or use restore.")
     return plan
 
 
+def _in_use(kube: Kube, cluster: str, replace: bool) -> frozenset[Attached]:
+    """Return the live cluster's triggers and constraints if tables will be swapped in."""
+    if not replace:
+        return frozenset()
+    with find_primary(kube, cluster).session() as connection:
+        return frozenset(read_catalog(connection, read_existing_objects(connection).schemas).attached)
+
+
 def _recover_on_scratch(
-    kube: Kube, bucket: Bucket, cluster: str, workflow: str, request: Request, target: RecoveryTarget
+    kube: Kube, bucket: Bucket, cluster: str, workflow: str, request: Request, target: RecoveryTarget, replace: bool
 ) -> Transfer:
     dump = TemporaryDump(bucket, kube.namespace, workflow)
     if not (dumped := dump.is_complete()):
@@ -230,7 +253,6 @@ def _recover_on_scratch(
     with read_lease(bucket, request.backup, workflow):
         plan = request.applied_to(_find_plan(kube, bucket, cluster, request.backup, target))
         source = S3Source(bucket, backup_prefix(request.backup))
-        backup = read_plan(source)
         name = scratch_name(cluster, workflow)
         order = VerificationRequest(
             workflow,
@@ -241,14 +263,26 @@ def _recover_on_scratch(
             "full",
             now(),
             server_version=plan.backup.server_version,
+            method=plan.backup.method,
             scratch=name,
         )
-        provide_server(kube, order, workflow, (source, narrowed(backup, plan.only)))
+        if plan.backup.physical:
+            provide_server(kube, order, workflow)
+            with find_primary(kube, name).session() as connection:
+                backup = read_baseline(connection)
+            # The server has every table, so it replays every change.
+            replayed = continuing(plan, backup)
+            in_use = _in_use(kube, cluster, replace and not dumped)
+            request = replaced(plan_tables(replayed, backup, request.patterns, in_use), id=request.id)
+            plan = request.applied_to(replayed)
+        else:
+            backup, replayed = read_plan(source), plan
+            provide_server(kube, order, workflow, (source, narrowed(backup, plan.only)))
         if not dumped:
             on_primary(
                 kube,
                 name,
-                lambda scratch: ScratchRecovery(plan.archive, plan.backup, scratch).replay(plan),
+                lambda scratch: ScratchRecovery(plan.archive, plan.backup, scratch).replay(replayed),
                 never_alone,
             )
     scratch = find_primary(kube, name)

@@ -103,6 +103,27 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     Raises:
         Refused: The cluster could not start. Nothing was created.
     """
+    resource = checked_copy(kube, cluster, source, wanted, start_with)
+    spec = resource["spec"]
+    if leftover := leftover_claims(kube, cluster, start_with):
+        log("warning-given", message=describe_old_data(cluster, leftover))
+    if kube.find("secrets", secret_name(cluster)) is None:
+        kube.create("secrets", root_secret(cluster, new_password()))
+        log("secret-created", secret=secret_name(cluster))
+    created = kube.create("innodbclusters", resource)
+    uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
+    log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)
+    if changed := differences(spec, created["spec"], depth=2):
+        log(
+            "warning-given",
+            message=f"The API server removed or changed these fields of {cluster}: {', '.join(changed)}. The "
+            "operator's CRD may be older than the source's, or an admission webhook may have changed them.",
+        )
+    return created
+
+
+def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
+    """Return the InnoDBCluster to create. Raise Refused if it could not start."""
     resource = copy_of(source, cluster, replace(wanted, servers=start_with), my_cnf(wanted.mycnf))
     resource["metadata"]["annotations"] = {LIKE_ANNOTATION: source.name, SERVERS_ANNOTATION: str(wanted.servers)}
     if run := os.environ.get("TIPHYS_WORKFLOW"):
@@ -119,18 +140,4 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
             f"retry the restore: {'; '.join(problems)}."
         )
     trust_for(kube, resource)  # Raises Refused if the steps could not verify the cluster's certificates.
-    if leftover := leftover_claims(kube, cluster, start_with):
-        log("warning-given", message=describe_old_data(cluster, leftover))
-    if kube.find("secrets", secret_name(cluster)) is None:
-        kube.create("secrets", root_secret(cluster, new_password()))
-        log("secret-created", secret=secret_name(cluster))
-    created = kube.create("innodbclusters", resource)
-    uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
-    log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)
-    if changed := differences(spec, created["spec"], depth=2):
-        log(
-            "warning-given",
-            message=f"The API server removed or changed these fields of {cluster}: {', '.join(changed)}. The "
-            "operator's CRD may be older than the source's, or an admission webhook may have changed them.",
-        )
-    return created
+    return resource

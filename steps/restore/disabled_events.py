@@ -46,19 +46,30 @@ def with_disabled_events(plan: RestorePlan) -> tuple[RestorePlan, list[str]]:
 
 def disable_events(connection: Any, target: Target, state: RecoveryState) -> None:
     """Disable all enabled events while a recovery still has the event scheduler off. Record their names in `state`."""
-    enabled = [row for row in query(connection, _EVENTS) if row[2] == "ENABLED"]
+    enabled = [row for row in read_events(connection) if row[2] == "ENABLED"]
     state.disabled = sorted({*state.disabled, *(f"{schema}.{name}" for schema, name, *_ in enabled)})
     state.save(connection)
-    for schema, name, _, definer, character_set, collation in enabled:
-        # ALTER EVENT would otherwise give the event this session's account and character set.
-        user, _, host = definer.rpartition("@")
-        sql = f"ALTER DEFINER = {quoted(user)}@{quoted(host)} EVENT {quoted(schema)}.{quoted(name)} DISABLE"
-        with target.session() as session:
-            ((encoded,),) = query(session, f"SELECT HEX(CONVERT(%s USING {quoted(character_set)}))", [sql])
-            query(session, "SET character_set_client = %s, collation_connection = %s", [character_set, collation])
-            session.cmd_query(bytes.fromhex(encoded))
+    for event in enabled:
+        alter_event(target, event, "DISABLE")
     if enabled:
         log("events-disabled", events=state.disabled, why=WHY, next="ALTER EVENT ... ENABLE")
+
+
+def read_events(connection: Any) -> list[tuple[Any, ...]]:
+    """Return the schema, name, status, definer, character set and collation of each event."""
+    return query(connection, _EVENTS)
+
+
+def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
+    """Set the status of an event from `read_events` to ENABLE or DISABLE."""
+    schema, name, _, definer, character_set, collation = event
+    # ALTER EVENT would otherwise give the event this session's account and character set.
+    user, _, host = definer.rpartition("@")
+    sql = f"ALTER DEFINER = {quoted(user)}@{quoted(host)} EVENT {quoted(schema)}.{quoted(name)} {status}"
+    with target.session() as session:
+        ((encoded,),) = query(session, f"SELECT HEX(CONVERT(%s USING {quoted(character_set)}))", [sql])
+        query(session, "SET character_set_client = %s, collation_connection = %s", [character_set, collation])
+        session.cmd_query(bytes.fromhex(encoded))
 
 
 def list_disabled(connection: Any, state: RecoveryState) -> str:

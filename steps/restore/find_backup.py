@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 
 import click
 
 from steps.declare import option, parameter, step, target_options
+from steps.dumps.manifest import PHYSICAL
 from steps.dumps.metadata import RestorePlan, read_plan
-from steps.errors import Refused
+from steps.errors import BadParameters, Refused
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.log import log
+from steps.mysql.cluster_copy import lacking, spec_for
 from steps.mysql.connection import root_credentials
 from steps.mysql.innodbcluster import (
     DEFAULT_REQUEST,
@@ -19,17 +22,21 @@ from steps.mysql.innodbcluster import (
     SETTINGS,
     VERSION,
     ClusterRequest,
+    new_cluster,
     release_of,
     version_for,
 )
+from steps.mysql.source_spec import SourceSpec
 from steps.mysql.topology import read_topology
 from steps.restore import request
 from steps.restore.cloning import can_start_alone, is_worth_cloning
 from steps.restore.conflicts import foresee
 from steps.restore.deployment import new_copy, plain_cluster, resumed_copy
 from steps.restore.extensions import has_extensions
+from steps.restore.foreign_dumps import is_foreign
 from steps.restore.like import like, read_source
 from steps.restore.load import check_empty, check_tables, is_older
+from steps.restore.physical.choice import NewCluster, open_backup, unfinished_backup
 from steps.restore.recovery import begun_backup
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
@@ -55,6 +62,7 @@ class FindBackupOutputs:
         is_global=True,
         default="",
     )
+    kind: str = parameter("Kind of the backup: dump or physical.", default="dump")
 
 
 @step("find-backup")
@@ -126,9 +134,24 @@ def find_backup(
     bucket = Bucket.from_environment(connections=16)
     replayed, recovery = 0, None
     try:
+        needs_dump = [
+            f"{name} applies only to a dump"
+            for name, value in (("schemas", schemas), ("tables", tables), ("invisible-key", invisible_key))
+            if value
+        ]
+        requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage)
+        new = NewCluster(kube, bucket, cluster, requested, like, needs_dump)
+        backup = _resumed_backup(kube, cluster, backup)
+        candidates = [] if is_foreign(backup) else new.candidates(backup, from_cluster or cluster)
+        physical = [item.name for item in candidates if item.physical]
         if recovery_target:
-            recovery = find_plan(bucket, backup, from_cluster or cluster, namespace, recovery_target, kube, cluster)
+            origin = from_cluster or cluster
+            recovery = find_plan(bucket, backup, origin, namespace, recovery_target, kube, cluster, physical)
             backup, replayed = recovery.backup.name, len(recovery.gtids)
+        elif candidates and candidates[0].physical:
+            backup = candidates[0].name
+        if backup in physical:
+            return _physical_outputs(new, backup, recovery=bool(recovery_target))
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
         )
@@ -173,6 +196,39 @@ def find_backup(
         overrides=deployment.overrides,
         not_copied=", ".join(deployment.not_copied),
     )
+
+
+def _resumed_backup(kube: Kube, cluster: str, backup: str) -> str:
+    """Return the physical backup of the cluster's unfinished restore, or `backup` if there is none."""
+    begun = unfinished_backup(kube.find("innodbclusters", cluster))
+    if begun and backup not in ("latest", begun):
+        raise Refused.because(
+            [f"{cluster} has an unfinished restore of {begun}. Set backup={begun}, or use a new name"]
+        )
+    return begun or backup
+
+
+def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBackupOutputs:
+    """Return the outputs for a physical backup. clone-backup creates the cluster, so deploy-cluster only checks it."""
+    kube, cluster = new.kube, new.name
+    backup, servers, lacks = open_backup(new.bucket, name), 1, []
+    backup.check_listing()
+    wanted, source = new.plan(backup)
+    if existing := kube.find("innodbclusters", cluster):
+        servers = int(existing["spec"].get("instances", 1))
+        if recovery and "initDB" not in existing["spec"]:
+            wait_for_servers(kube, cluster, root_credentials(kube, existing))
+    elif source:
+        lacks = list(spec_for(source, cluster)[1])
+    else:
+        with suppress(BadParameters):  # A damaged spec must not block a restore that does not use it.
+            stored = SourceSpec.parse(backup.manifest.cluster_spec, name)
+            lacks = [*lacking(stored, new_cluster(cluster, wanted)), *stored.omitted]
+    if lacks:
+        advice = "Add those that you need after the restore" if source else "Set like=backup to copy the source's spec"
+        log("warning-given", message=f"{cluster} will lack these parts of its source: {', '.join(lacks)}. {advice}.")
+    log("backup-found", backup=name, place=backup.source.place, server_version=backup.manifest.server_version)
+    return FindBackupOutputs(name, "", servers, "", wanted.routers, wanted.storage, "", ", ".join(lacks), PHYSICAL)
 
 
 def _version(plan: RestorePlan, requested: str | None) -> str:

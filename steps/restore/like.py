@@ -45,7 +45,7 @@ def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
                 "cluster, or set like=backup to use the spec that is stored in the backup."
             )
         return SourceSpec.of(with_declared(kube, kube.cluster(like), strict=True))
-    manifest = Manifest.parse(read_all(dump, MANIFEST)) if MANIFEST in dump.files() else None
+    manifest = Manifest.parse(read_all(dump, MANIFEST), physical=True) if MANIFEST in dump.files() else None
     if manifest is None or manifest.cluster_spec is None:
         raise BadParameters(
             f"like=backup: {backup} does not contain an InnoDBCluster spec, because an older version of Tiphys or "

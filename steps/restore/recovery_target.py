@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -85,6 +86,7 @@ def find_plan(
     target: RecoveryTarget,
     kube: Kube | None = None,
     into: str = "",
+    physical: Collection[str] = (),
 ) -> RecoveryPlan:
     """Plan a recovery from the named backup, or from the cluster's most suitable backup if `backup` is ``latest``.
 
@@ -92,6 +94,7 @@ def find_plan(
         cluster: The cluster that ``latest`` refers to.
         kube: Used to check whether the source cluster was recreated or has forked.
         into: The name of the cluster to recover into.
+        physical: The names of the physical backups that may be used.
 
     Raises:
         StepError: The backup does not exist, or the archive does not lead from it to the target.
@@ -101,8 +104,9 @@ def find_plan(
         raise StepError(f"Backup {backup} cannot be read: {catalog.unreadable[backup]}")
     for name, reason in catalog.unreadable.items():
         log("backup-unreadable", backup=name, why=reason)
+    catalog = replace(catalog, backups=[item for item in catalog.backups if not item.physical or item.name in physical])
     named = [item for item in catalog.backups if item.name == backup]
-    if not (backups := catalog.latest(cluster, namespace) if backup == "latest" else named):
+    if not (backups := catalog.latest(cluster, namespace, physical=True) if backup == "latest" else named):
         if not is_foreign(backup):
             find_backup(bucket, backup, cluster, namespace)  # Raises an error that lists the existing backups.
         raise BadParameters(

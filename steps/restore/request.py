@@ -116,7 +116,7 @@ def resolve(
         return RestoreRequest(source, folder if ours else backup, ours, _split_names(schemas), chosen)
     catalog = read_catalog(bucket, leftovers=False)
     found = parse_backup(folder, read_head(bucket, folder))
-    siblings = catalog.of(found.cluster, found.namespace)
+    siblings = [item for item in catalog.of(found.cluster, found.namespace) if not item.physical]
     if backup == "latest":
         found = best_of_latest(bucket, [found, *siblings])
     log_choice(found, siblings)

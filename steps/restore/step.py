@@ -13,7 +13,7 @@ import click
 
 from steps.declare import option, step, target_options
 from steps.dumps.leases import read_lease
-from steps.errors import BadParameters, Incomplete, Temporary
+from steps.errors import BadParameters, Incomplete, Refused, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.log import log
@@ -29,6 +29,8 @@ from steps.restore.grants import share_partial_revokes
 from steps.restore.like import like, planned_servers
 from steps.restore.live_source import restrictive_settings
 from steps.restore.load import RestoreOutputs, restore_from
+from steps.restore.physical.choice import FINISHED_ANNOTATION, unfinished_backup
+from steps.restore.physical.step import finish_clone
 from steps.restore.recovery import begun_backup, recover
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
@@ -122,7 +124,35 @@ def restore(
         grow_to = planned_servers(kube.cluster(cluster)) or grow_to
     may_clone = create and grow_to > 1
     is_alone = LoneServer(kube, cluster, bucket).is_alone if may_clone else never_alone
-    if recovery_target:
+    resource = kube.find("innodbclusters", cluster)
+    if resource and (cloned := unfinished_backup(resource, workflow)):
+        if (
+            not create
+            or schemas
+            or tables
+            or replace
+            or backup not in ("latest", cloned)
+            or "initDB" in resource["spec"]
+        ):
+            raise Refused.because(
+                [f"{cluster} has an unfinished restore of {cloned}. Finish it with create=true backup={cloned}"]
+            )
+        rest = recovery_target and find_plan(
+            bucket, cloned, cluster, namespace, recovery_target, kube, cluster, [cloned]
+        )
+        work = partial(
+            finish_clone,
+            cluster=resource,
+            plan=rest,
+            workflow=workflow,
+            accept_missing=accept_missing,
+            keep_events_disabled=keep_events_disabled,
+            later_settings=restrictive_settings(kube, rest) if rest else {},
+        )
+        with fail_on_sigterm(), read_lease(bucket, cloned, workflow):
+            outputs = on_primary(kube, cluster, work, never_alone)
+        clean_up_servers(kube, cluster, find_primary(kube, cluster))
+    elif recovery_target:
         if backup == "latest":
             backup = begun_backup(find_primary(kube, cluster)) or backup
         plan = find_plan(bucket, backup, from_cluster or cluster, namespace, recovery_target, kube, cluster)
@@ -169,6 +199,8 @@ def restore(
         outputs = replaced(outputs, members_online=online, seconds_applied=applied)
     if may_clone:
         share_partial_revokes(find_primary(kube, cluster))
+    if unfinished_backup(resource, workflow):
+        kube.annotate("innodbclusters", cluster, {FINISHED_ANNOTATION: workflow or "manual"})
     if outputs.verdict == "incomplete" and not accept_missing:
         raise Incomplete(
             f"{cluster} is restored, but these objects are missing or differ from the source: "

@@ -9,7 +9,7 @@ from steps.declare import artifact, input_file, option, outputs_folder, step
 from steps.dumps.ddl_reader import create_table
 from steps.dumps.layout import backup_prefix
 from steps.dumps.leases import read_lease
-from steps.dumps.manifest import MANIFEST, Manifest
+from steps.dumps.manifest import MANIFEST, PHYSICAL, Manifest
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import S3Source, Source, read_all
 from steps.dumps.stored_columns import zoned_columns
@@ -24,6 +24,7 @@ from steps.s3.bucket import Bucket
 from steps.verify_backup.accounts import compare_accounts
 from steps.verify_backup.content import compare_names, compare_tables
 from steps.verify_backup.definitions import compare_definitions
+from steps.verify_backup.physical import check_clone
 from steps.verify_backup.prepare import moment_of
 from steps.verify_backup.queries import run_queries
 from steps.verify_backup.record import CHECKS, ORDER, DataResult, VerificationRequest, dump_record, load_record, now
@@ -56,6 +57,8 @@ def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
 
 def check_data(order: VerificationRequest, source: Source, target: Target) -> DataResult:
     """Run all checks on the restored data. Raise Temporary if S3 or the server is unavailable."""
+    if order.method == PHYSICAL:
+        return check_clone(order, target)
     started = now()
     plan = read_plan(source)
     manifest = Manifest.parse(read_all(source, MANIFEST))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from steps.dumps.manifest import MANIFEST
+from steps.dumps.manifest import MANIFEST, PHYSICAL
 from steps.report import page
 from steps.report.junit import Suite
 from steps.report.page import Tile
@@ -113,15 +113,18 @@ def tiles(result: Result) -> list[Tile]:
         count = len(checks.tables)
         value = f"{count - len(bad):,} of {count:,}" if bad else f"{count:,}"
         note = f"{sum(table.rows for table in checks.tables):,} rows"
-        summary.append(Tile("Matching tables", value, note, "bad" if bad else "good"))
+        is_physical = result.order.method == PHYSICAL
+        summary.append(
+            Tile("Intact tables" if is_physical else "Matching tables", value, note, "bad" if bad else "good")
+        )
         chunks = sum(table.chunks for table in checks.tables)
         same = sum(table.same for table in checks.tables)
         uncompared = sum(table.uncompared for table in checks.tables)
         note = "only row counts were compared for the rest" if uncompared else "compared byte by byte"
         value = f"{same:,} of {chunks:,}" if same < chunks else f"{chunks:,}"
-        summary.append(
-            Tile("Matching chunks", value, note, "bad" if same + uncompared < chunks else "" if uncompared else "good")
-        )
+        if not is_physical:
+            tone = "bad" if same + uncompared < chunks else "" if uncompared else "good"
+            summary.append(Tile("Matching chunks", value, note, tone))
         wrong = sum(bool(answer.bad) for answer in checks.answers)
         query_count = len(checks.answers)
         value = f"{query_count - wrong} of {query_count}" if wrong else f"{query_count}" if query_count else "none"
@@ -172,7 +175,7 @@ def facts(result: Result) -> dict[str, str]:
         found |= {
             "snapshot time": order.moment[:19].replace("T", " ") + " UTC",
             "rows": "not counted" if order.rows is None else f"{order.rows:,}",
-            "tables": f"{order.tables:,}",
+            "tables": "not counted" if order.method == PHYSICAL else f"{order.tables:,}",
             "files": f"{order.files:,}",
             "bytes": format_bytes(order.bytes),
             "server version": order.server_version,

@@ -17,7 +17,7 @@ from steps.dumps.catalog import find_backup, parse_time
 from steps.dumps.encryption import Cipher, DecryptionError, Keyring
 from steps.dumps.layout import InvalidDump, loads
 from steps.dumps.leases import read_lease
-from steps.dumps.manifest import FORMAT, MANIFEST, Manifest
+from steps.dumps.manifest import FORMAT, MANIFEST, Manifest, is_physical_manifest
 from steps.errors import BadParameters
 from steps.kube import client
 from steps.kube.client import Kube
@@ -138,7 +138,7 @@ def verify_prepare(
     run = os.environ.get("TIPHYS_WORKFLOW") or f"by-hand-{os.getpid()}"
     bucket = Bucket.from_environment(connections=4)
     try:
-        source = find_backup(bucket, backup, cluster, namespace)
+        source = find_backup(bucket, backup, cluster, namespace, physical=True)
         name = source.prefix.rstrip("/").rpartition("/")[2]
         order = VerificationRequest(
             run=run,
@@ -232,7 +232,7 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
     try:
         document = loads(MANIFEST, content)
         format_version = document.get("format")
-        if isinstance(format_version, int) and format_version > FORMAT:
+        if isinstance(format_version, int) and format_version > FORMAT and not is_physical_manifest(document):
             raise BadParameters(
                 f"{MANIFEST} of {backup} has format {format_version}, but this version of Tiphys reads only up to "
                 f"{FORMAT}. Verify it with the version that created it, or a newer one."
@@ -240,7 +240,7 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
         if document.get("encryption") and not locked:
             # Decrypting with the key also detects changes to tiphys.json itself.
             content = Cipher.of(document, Keyring.read(os.environ)).open_manifest(content)
-        return Manifest.parse(content)
+        return Manifest.parse(content, physical=True)
     except (InvalidDump, DecryptionError) as error:
         return str(error)
 
@@ -250,7 +250,7 @@ def with_manifest(order: VerificationRequest, manifest: Manifest | str) -> Verif
     if isinstance(manifest, str):
         return replace(order, problem=manifest)
     snapshot_time = parse_time(manifest.begin)
-    rows: int | None = manifest.rows
+    rows: int | None = None if manifest.physical else manifest.rows
     tables = sum(len(schema_tables) for schema_tables in manifest.tables.values())
     return replace(
         order,

@@ -17,6 +17,7 @@ from steps.errors import StepError
 from steps.mysql.connection import query
 from steps.mysql.gtid import GtidSet
 from steps.restore.load import RestoreOutputs
+from steps.restore.physical.baseline import continuing, read_baseline
 from steps.restore.recovery import SETTINGS, recover
 from steps.restore.rows import Target
 from steps.verify_backup.record import ReplayResult
@@ -55,6 +56,9 @@ class ScratchRecovery:
 
     def replay(self, plan: RecoveryPlan, *, accept_missing: bool = False) -> RestoreOutputs:
         """Apply the transactions of a plan that the scratch cluster lacks."""
+        if plan.backup.physical:
+            with self._scratch.session() as connection:
+                plan = continuing(plan, read_baseline(connection))
         self._reopen()
         return recover(self._scratch, plan, accept_missing=accept_missing)
 

@@ -27,6 +27,7 @@ from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.gtid import GtidSet
 from steps.mysql.topology import server_addresses
 from steps.parameters import NAMESPACE_NAME
+from steps.restore.physical.baseline import as_cloned, read_baseline
 from steps.restore.rows import Target
 from steps.restore.step import wait_for_primary
 from steps.s3.bucket import Bucket
@@ -79,6 +80,9 @@ def check_archive(
         Temporary: S3 or the scratch cluster is unavailable. Calling this again resumes the replay.
     """
     comparison = None
+    if backup.physical:
+        with scratch.session() as connection:
+            backup = as_cloned(backup, read_baseline(connection))
     try:
         if (extent := _find_history(bucket, backup, wait=compare is not None)) is None:
             note = (

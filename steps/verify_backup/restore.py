@@ -7,6 +7,7 @@ from pathlib import Path
 
 from steps.binlogs.recovery_state import read_recovery
 from steps.declare import artifact, input_file, option, outputs_folder, parameter, step
+from steps.dumps.manifest import PHYSICAL
 from steps.dumps.metadata import RestorePlan
 from steps.dumps.source import Source
 from steps.errors import BadParameters, Refused, StepError, Temporary
@@ -19,6 +20,7 @@ from steps.restore.load import restore_from
 from steps.restore.rows import Target
 from steps.restore.step import find_primary, restore
 from steps.restore.stranded_servers import wait_for_servers
+from steps.verify_backup.physical import clone_scratch
 from steps.verify_backup.record import (
     ORDER,
     RESTORATION,
@@ -64,8 +66,11 @@ def provide_server(
 
     Args:
         workflow: The run that owns the cluster, or an empty string if an earlier step has started it.
-        part: The tables to load, if the others are not needed.
+        part: The tables to load, if the others are not needed. A physical backup is always restored whole.
     """
+    if order.method == PHYSICAL:
+        clone_scratch(kube, order, workflow or order.run)
+        return 0
     if workflow:
         found = kube.find("innodbclusters", order.scratch)
         if found and (found.get("status") or {}).get("createTime"):

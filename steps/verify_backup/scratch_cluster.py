@@ -18,6 +18,7 @@ from typing import Any
 
 from steps import polling
 from steps.declare import artifact, input_file, option, outputs_folder, step, target_options
+from steps.dumps.manifest import PHYSICAL
 from steps.errors import Refused, Temporary
 from steps.kube import client
 from steps.kube.client import CLUSTER_LABEL, Kube, Object
@@ -69,7 +70,10 @@ class VerifyScratchOutputs:
 def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchOutputs:
     """Create the scratch cluster and wait until its servers are ONLINE."""
     request = load_record(VerificationRequest, order)
-    times = start_scratch(client.connect(namespace), request, workflow)
+    if request.method == PHYSICAL:  # verify-restore creates the cluster, because the operator needs its address.
+        times = ScratchTimes(request.scratch, now(), now(), version_for(request.server_version), request.servers)
+    else:
+        times = start_scratch(client.connect(namespace), request, workflow)
     path = outputs_folder() / SCRATCH
     path.write_bytes(dump_record(times))
     return VerifyScratchOutputs(path)
@@ -182,6 +186,17 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
             )
         log("scratch-cluster-found", cluster=name)
         return found
+    resource, secret = new_scratch(kube, order, workflow)
+    if kube.find("secrets", secret_name(name)) is None:
+        kube.create("secrets", secret)
+    resource = kube.create("innodbclusters", resource)
+    log("scratch-cluster-created", cluster=name, servers=order.servers, version=resource["spec"].get("version", ""))
+    return resource
+
+
+def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[Object, Object]:
+    """Add the scratch cluster to the journal, and return the InnoDBCluster and the Secret to create."""
+    name = order.scratch
     # A workflow has one entry. If another runbook has written it, that runbook's cleanup removes the scratch cluster.
     if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
@@ -193,14 +208,10 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
     resource = scratch_cluster(name, workflow, source, owner, order, stored)
     secret = root_secret(name, new_password())
     add_certificates(resource, secret, kube.namespace)
-    if kube.find("secrets", secret_name(name)) is None:
-        secret["metadata"]["labels"][LABEL] = workflow
-        if owner:
-            secret["metadata"]["ownerReferences"] = [owner]
-        kube.create("secrets", secret)
-    resource = kube.create("innodbclusters", resource)
-    log("scratch-cluster-created", cluster=name, servers=order.servers, version=resource["spec"].get("version", ""))
-    return resource
+    secret["metadata"]["labels"][LABEL] = workflow
+    if owner:
+        secret["metadata"]["ownerReferences"] = [owner]
+    return resource, secret
 
 
 def is_scratch(cluster: Object) -> bool:

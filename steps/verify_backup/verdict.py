@@ -274,15 +274,14 @@ def _passed_checks(order: VerificationRequest, objects: ObjectsResult | None, ch
     if checks and not any(table.bad for table in checks.tables):
         same = sum(table.same for table in checks.tables)
         rows = sum(table.rows for table in checks.tables)
-        message = (
-            f"All {len(checks.tables):,} tables have the expected number of rows ({rows:,} in total) and pass "
-            "CHECK TABLE"
-        )
+        is_counted = not checks.tables or any(table.expected is not None or table.chunks for table in checks.tables)
+        has = f"the expected number of rows ({rows:,} in total)" if is_counted else f"{rows:,} rows in total"
+        message = f"All {len(checks.tables):,} tables have {has} and pass CHECK TABLE"
         chunks = sum(table.chunks for table in checks.tables)
         if same:
             message += f"; {same:,} of {chunks:,} chunks were read back and match the backup byte for byte"
         found.append(f"{message}.")
-    if checks and not any(kind.bad for kind in checks.kinds):
+    if checks and checks.kinds and not any(kind.bad for kind in checks.kinds):
         counted = ", ".join(format_count(kind) for kind in checks.kinds if kind.expected)
         found.append(f"All objects were restored: {counted or 'none were in the backup'}.")
     if checks and checks.answers and not any(answer.bad for answer in checks.answers):

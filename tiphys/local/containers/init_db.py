@@ -1,6 +1,6 @@
-"""Implement `spec.initDB` by loading a dump into a new cluster's first server before the group is created.
+"""Implement `spec.initDB` by loading a dump or a clone into a cluster's first server before the group is created.
 
-The behavior matches MySQL Shell's loadDump() as called by Oracle's sidecar. The load uses the operator's admin account,
+A load matches MySQL Shell's loadDump() as called by Oracle's sidecar. The load uses the operator's admin account,
 is written to the binary log, skips accounts unless `loadUsers` is set, and ignores ``tiphys.json``. Unlike Oracle's, it
 uses the steps' loader, which leaves a record of the load in the `tiphys` schema.
 """
@@ -14,15 +14,21 @@ from steps.dumps import layout
 from steps.dumps.manifest import MANIFEST
 from steps.dumps.source import S3Source, Source, Stream
 from steps.mysql.connection import SERVER_PORT, Credentials
+from steps.polling import poll
 from steps.restore.rows import Target
 from steps.restore.step import restore_from
 from tiphys.local.containers.aws_files import bucket
-from tiphys.local.innodbcluster.accounts import Account
-from tiphys.local.innodbcluster.backup_spec import InitSpec
-from tiphys.local.innodbcluster.sql import Session
+from tiphys.local.innodbcluster.accounts import Account, create_local, recovery_statements
+from tiphys.local.innodbcluster.backup_spec import CloneSpec, InitSpec
+from tiphys.local.innodbcluster.metadata import SCHEMA
+from tiphys.local.innodbcluster.sql import Session, SqlError
 
 THREADS = 4
 RUN = "spec.initDB"
+NO_SUPERVISOR = "local.tiphys.dev/no-supervisor"
+"""Annotation on an InnoDBCluster that makes its server behave like an image in which mysqld cannot restart itself."""
+RESTART_FAILED = 3707
+CLONE_SECONDS, RESTART_SECONDS = 24 * 3600, 120
 
 
 class ShellSource:
@@ -72,6 +78,52 @@ def load_dump(address: str, spec: InitSpec, files: Mapping[str, str], admin: Acc
         return restored.rows
     finally:
         dump_bucket.close()
+
+
+def clone(address: str, spec: CloneSpec, password: str, admin: Account) -> bool:
+    """Replace the server's data with the donor's. Return False if the server ended with error 3707.
+
+    That error means that the data is complete, but mysqld has no supervisor. Here the kubelet restarts it.
+
+    Raises:
+        SqlError: The clone failed.
+    """
+    with Session(admin.user, admin.password, address=address, read_seconds=CLONE_SECONDS) as session:
+        donor = f"{spec.host}:{spec.port}"
+        if ("Completed", donor) in session.rows("SELECT state, source FROM performance_schema.clone_status"):
+            return True
+        session.run("SET GLOBAL super_read_only=OFF", "SET GLOBAL read_only=OFF")
+        session.rows("SET GLOBAL clone_valid_donor_list=%s", (donor,))
+        try:
+            session.rows("CLONE INSTANCE FROM %s@%s:%s IDENTIFIED BY %s", (spec.user, spec.host, spec.port, password))
+        except SqlError as error:
+            if error.errno != RESTART_FAILED:
+                raise
+            return False
+    return True
+
+
+def finish_clone(address: str, root: Account, admin: Account, recovery: Account) -> None:
+    """Reset the operator's accounts and drop the donor's metadata when the server has restarted.
+
+    Like Oracle's sidecar, this logs in with the new cluster's root password, which it does not reset.
+
+    Raises:
+        SqlError: The donor had another root password, or the server did not restart.
+    """
+    for _ in (attempts := poll(RESTART_SECONDS, interval=0.5)):
+        try:
+            with Session(root.user, root.password, address=address, read_seconds=60) as session:
+                if not session.rows(f"SHOW SCHEMAS LIKE '{SCHEMA}'") and session.rows("SELECT @@read_only") == [(0,)]:
+                    continue  # The server has not shut down yet.
+                create_local(session, recovery_statements(recovery))
+                session.run("SET GLOBAL super_read_only=OFF")
+                session.rows("SET PASSWORD FOR %s@%s = %s", (admin.user, admin.host, admin.password))
+                return session.run(f"DROP SCHEMA IF EXISTS {SCHEMA}", "SET GLOBAL super_read_only=ON")
+        except SqlError as error:
+            if error.errno == 1045 or attempts.expired:
+                raise
+    raise SqlError("the server did not restart after the clone")
 
 
 def needs_dump(cluster: Mapping[str, Any], pod: str) -> bool:

@@ -79,18 +79,31 @@ def configure(address: str, socket: str, root: Account, admin: Account, recovery
     )
 
 
-def _load_dump(kube: PodsKube, pod: str, admin: Account) -> None:
-    """Load the initDB dump into a new cluster's first server. On failure, the sidecar exits and is restarted."""
+def _load_dump(kube: PodsKube, pod: str, root: Account, admin: Account, recovery: Account) -> None:
+    """Apply initDB to a new cluster's first server. On failure, the sidecar exits and is restarted."""
     cluster = kube.cluster(kube.get("pods", pod)["metadata"]["labels"][names.LABEL_CLUSTER])
     # The loader is imported only after this check, so that all other sidecars can start without it.
     if not (cluster["spec"].get("initDB") and pod.endswith("-0")):
         return
     from tiphys.local.containers import init_db
-    from tiphys.local.innodbcluster.backup_spec import parse_init
+    from tiphys.local.innodbcluster.backup_spec import CloneSpec, parse_init
 
     spec = parse_init(cluster)
     if spec is None or not init_db.needs_dump(cluster, pod):
         return
+    if isinstance(spec, CloneSpec):
+        address = os.environ["POD_IP"]
+        with Session(admin.user, admin.password, address=address) as session:
+            if session.rows(_HAS_METADATA) != [(0,)]:
+                return  # Oracle's sidecar takes any server with metadata for a configured one.
+        log_event("initDB", donor=f"{spec.host}:{spec.port}")
+        restarted = init_db.clone(address, spec, kube.secret(spec.secret)["rootPassword"], admin)
+        annotations = kube.cluster(cluster["metadata"]["name"])["metadata"].get("annotations") or {}
+        if not restarted and init_db.NO_SUPERVISOR in annotations:
+            raise SqlError(
+                "Restart server failed (mysqld is not managed by supervisor process)", init_db.RESTART_FAILED
+            )
+        return init_db.finish_clone(address, root, admin, recovery)
     log_event("initDB", place=f"s3://{spec.place.bucket}/{spec.place.folder()}")
     try:
         rows = init_db.load_dump(os.environ["POD_IP"], spec, kube.secret(spec.place.secret), admin)
@@ -120,7 +133,7 @@ def main(argv: Sequence[str] | None = None) -> int:
                 log_event("waiting", reason=str(reason))
             time.sleep(0.2)
     if outcome != EARLIER_DATA:
-        _load_dump(kube, arguments.pod, admin)
+        _load_dump(kube, arguments.pod, root, admin, recovery)
     kube.set_condition(arguments.pod, names.GATE_CONFIGURED, True, "Configured")
     log_event("configured", found=outcome)
     sleep_forever()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
@@ -112,7 +113,26 @@ def parse_backup(backup: Mapping[str, Any], cluster: Mapping[str, Any]) -> Backu
     return BackupSpec(str(spec.get("clusterName")), output_name(backup), location, options)
 
 
-def parse_init(cluster: Mapping[str, Any]) -> InitSpec | None:
+@dataclass(frozen=True)
+class CloneSpec:
+    """The donor in `initDB.clone`. `secret` names the Secret whose key rootPassword has the user's password."""
+
+    user: str
+    host: str
+    port: int
+    secret: str
+
+
+def _parse_clone(clone: Mapping[str, Any]) -> CloneSpec:
+    url = re.fullmatch(r"([^@:]+)@([^@:]+)(?::(\d+))?", str(clone.get("donorUrl") or ""))
+    if not url:
+        raise InvalidSpec("spec.initDB.clone.donorUrl: missing or invalid; expected USER@HOST or USER@HOST:PORT")
+    if not (secret := (clone.get("secretKeyRef") or {}).get("name")):
+        raise InvalidSpec("spec.initDB.clone.secretKeyRef.name: missing")
+    return CloneSpec(url[1], url[2], int(url[3] or 3306), str(secret))
+
+
+def parse_init(cluster: Mapping[str, Any]) -> InitSpec | CloneSpec | None:
     """Parse and validate an InnoDBCluster's initDB section. Return None if the cluster starts empty.
 
     Raises:
@@ -121,8 +141,10 @@ def parse_init(cluster: Mapping[str, Any]) -> InitSpec | None:
     init = (cluster.get("spec") or {}).get("initDB") or {}
     if not init:
         return None
+    if list(init) == ["clone"]:
+        return _parse_clone(init["clone"])
     if list(init) != ["dump"]:
-        raise InvalidSpec(f"spec.initDB: found {', '.join(sorted(init))}, but the local platform supports only dump")
+        raise InvalidSpec(f"spec.initDB: found {', '.join(sorted(init))}, but expected either dump or clone")
     dump = init["dump"]
     options = dump.get("options") or {}
     _check_options(options, LOAD_OPTIONS, "spec.initDB.dump.options")

@@ -1,0 +1,102 @@
+"""The exact GTID set and the definitions that a clone delivered, which a physical backup does not record.
+
+A replay of the binlog archive needs both. They are stored in the new cluster, because the replay changes them and a
+retry must start from the same ones.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import islice
+from typing import Any
+
+from steps.binlogs.plan import RecoveryPlan
+from steps.dumps import ddl_writer, layout
+from steps.dumps.catalog import Backup
+from steps.dumps.ddl_reader import table_shape
+from steps.dumps.manifest import Manifest
+from steps.dumps.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
+from steps.dumps.restore_state import SCHEMA
+from steps.dumps.server_schema import Selection, read_accounts, read_schemas
+from steps.dumps.source_settings import SourceSettings
+from steps.errors import StepError
+from steps.mysql.connection import query, quoted
+from steps.mysql.gtid import GtidSet
+
+TABLE = f"{SCHEMA}.clone_baseline"
+_BATCH_ROWS = 100
+
+
+def cloned_gtids(manifest: Manifest, executed: GtidSet) -> GtidSet:
+    """Return the source's transactions in a restored server. Raise StepError if they are not within the bounds."""
+    before, after = GtidSet.parse(manifest.gtid_executed), GtidSet.parse(manifest.gtid_after)
+    cloned = GtidSet({source: ranges for source, ranges in executed.parts.items() if source in after.parts})
+    if not (cloned.contains(before) and after.contains(cloned)):
+        raise StepError(
+            f"The new server has the transactions '{cloned}', but {manifest.name} has at least '{before}' and at most "
+            f"'{after}'. Do not use this cluster. Delete it and its volume, and restore again."
+        )
+    return cloned
+
+
+def save_baseline(connection: Any, manifest: Manifest, gtids: GtidSet, administrator: str) -> None:
+    """Replace the `tiphys` schema, which describes operations on the source, with one that holds the baseline."""
+    query(connection, f"DROP SCHEMA IF EXISTS {SCHEMA}")
+    query(connection, f"CREATE SCHEMA {SCHEMA} CHARACTER SET utf8mb4")
+    query(connection, f"CREATE TABLE {TABLE} (id INT PRIMARY KEY, item LONGTEXT NOT NULL)")
+    head = ["backup", manifest.name, manifest.server_version, str(gtids), manifest.settings.to_json()]
+    items = enumerate([head, *_definitions(connection, administrator)])
+    while batch := list(islice(items, _BATCH_ROWS)):
+        values = [value for number, item in batch for value in (number, json.dumps(item))]
+        query(connection, f"INSERT INTO {TABLE} VALUES {', '.join(['(%s, %s)'] * len(batch))}", values)
+
+
+def _definitions(connection: Any, administrator: str) -> Iterator[list[Any]]:
+    def show(what: str) -> str:
+        text = query(connection, f"SHOW CREATE {what}")[0][1]
+        return text.decode(errors="replace") if isinstance(text, bytes | bytearray) else str(text)
+
+    selection = Selection(exclude_users=(administrator,))
+    for schema in read_schemas(connection, selection):
+        name = quoted(schema.name)
+        yield ["schema", schema.name, show(f"SCHEMA {name}"), list(schema.views)]
+        for table in schema.tables:
+            yield ["table", schema.name, table.name, show(f"TABLE {name}.{quoted(table.name)}"), list(table.triggers)]
+    for account in read_accounts(connection, selection):
+        for (grant,) in query(connection, f"SHOW GRANTS FOR {ddl_writer.sql_account(account)}"):
+            yield ["grant", str(grant)]
+
+
+def read_baseline(connection: Any) -> RestorePlan:
+    """Return the baseline as the plan of a dump that has no rows."""
+    items: dict[str, list[Any]] = defaultdict(list)
+    for (text,) in query(connection, f"SELECT item FROM {TABLE} ORDER BY id"):
+        kind, *values = json.loads(text)
+        items[kind].append(values)
+    ((backup, version, gtids, settings),) = items["backup"]
+    tables: dict[str, list[TablePlan]] = defaultdict(list)
+    for schema, name, ddl, triggers in items["table"]:
+        meta = layout.Table(schema=schema, table=name, columns=[], triggers=triggers)
+        tables[schema].append(TablePlan(meta, f"{ddl};\n", "", table_shape(ddl), (), None))
+    schemas = tuple(
+        SchemaPlan(name, {"": f"{ddl};\n"}, tuple(tables[name]), tuple(ViewPlan(f"{name}.{v}", "", "") for v in views))
+        for name, ddl, views in items["schema"]
+    )
+    instance = layout.Instance([schema.name for schema in schemas], {}, [], version, gtids, "")
+    grants = "".join(f"{grant};\n" for (grant,) in items["grant"])
+    return RestorePlan(backup, "", instance, True, schemas, "", "", grants, SourceSettings.parse(settings))
+
+
+def as_cloned(backup: Backup, baseline: RestorePlan) -> Backup:
+    """Return a physical backup with its exact GTID set in place of the bounds."""
+    return replace(backup, gtid_executed=baseline.instance.gtid_executed, gtid_after=baseline.instance.gtid_executed)
+
+
+def continuing(plan: RecoveryPlan, baseline: RestorePlan) -> RecoveryPlan:
+    """Return the part of a plan that follows the cloned transactions."""
+    gtids = plan.gtids - GtidSet.parse(baseline.instance.gtid_executed)
+    last = plan.last if gtids else None
+    return replace(plan, backup=as_cloned(plan.backup, baseline), gtids=gtids, last=last, baseline=baseline)

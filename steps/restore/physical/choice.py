@@ -1,0 +1,99 @@
+"""Decides whether `restore create=true` uses a physical backup, and builds the cluster for it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+
+from steps.dumps.catalog import Backup, read_catalog
+from steps.dumps.layout import backup_prefix
+from steps.dumps.source import S3Source
+from steps.errors import StepError, Temporary
+from steps.kube.client import Kube, Object
+from steps.log import log
+from steps.mysql.cluster_copy import copy_of, spec_for
+from steps.mysql.innodbcluster import ClusterRequest, my_cnf, new_cluster
+from steps.mysql.source_spec import SourceSpec, lookup
+from steps.physical.stored import PhysicalBackup
+from steps.restore.like import read_source, sized_like
+from steps.restore.physical.requirements import mycnf_of, refusal, version_of
+from steps.restore.physical.seed import obstacles, seeded_from
+from steps.s3.bucket import Bucket
+
+FINISHED_ANNOTATION = "tiphys.dev/restored-by"
+"""Annotation with the run that finished restoring a physical backup."""
+
+
+def open_backup(bucket: Bucket, name: str) -> PhysicalBackup:
+    return PhysicalBackup(S3Source(bucket, backup_prefix(name)))
+
+
+def unfinished_backup(cluster: Object | None, workflow: str = "") -> str:
+    """Return the physical backup whose restore into a cluster is unfinished or belongs to this run, or ""."""
+    finished_by = lookup(cluster, "metadata", "annotations", FINISHED_ANNOTATION) if cluster else None
+    return seeded_from(cluster) if not finished_by or finished_by == workflow else ""
+
+
+@dataclass
+class NewCluster:
+    """The cluster that a restore is asked to create.
+
+    Attributes:
+        needs_dump: The parts of the request that only a dump can serve.
+    """
+
+    kube: Kube
+    bucket: Bucket
+    name: str
+    wanted: ClusterRequest
+    like: str | None
+    needs_dump: list[str] = field(default_factory=list)
+
+    def plan(self, backup: PhysicalBackup) -> tuple[ClusterRequest, SourceSpec | None]:
+        """Return the request with the backup's version and settings, and the spec that `like` names."""
+        manifest = backup.manifest
+        source = read_source(self.kube, self.like, backup.source, manifest.name) if self.like else None
+        copied = spec_for(source, self.name)[0].get("mycnf", "") if source else ""
+        wanted = sized_like(source, self.wanted) if source else self.wanted
+        mycnf = mycnf_of(manifest, wanted.mycnf, copied)
+        return replace(wanted, version=version_of(manifest, wanted.version), mycnf=mycnf), source
+
+    def check(self, backup: Backup) -> None:
+        """Raise StepError if a physical backup cannot serve this request."""
+        reasons, existing = list(self.needs_dump), self.kube.find("innodbclusters", self.name)
+        if existing and unfinished_backup(existing) != backup.name:
+            reasons.append(f"InnoDBCluster {self.name} already exists")
+        if not (reasons or existing):
+            opened = open_backup(self.bucket, backup.name)
+            wanted, source = self.plan(opened)
+            resource = (
+                copy_of(source, self.name, wanted, my_cnf(wanted.mycnf)) if source else new_cluster(self.name, wanted)
+            )
+            reasons = obstacles(self.kube, opened, resource)
+        if reasons:
+            raise refusal(backup.name, reasons)
+
+    def accepts(self, backup: Backup) -> bool:
+        """Return whether `latest` may choose a physical backup, and log the reason if it may not."""
+        try:
+            self.check(backup)
+        except Temporary:
+            raise
+        except StepError as error:
+            log("backup-passed-over", backup=backup.name, why=str(error))
+            return False
+        return True
+
+    def candidates(self, backup: str, source_cluster: str) -> list[Backup]:
+        """Return the backups that the parameter `backup` may refer to, newest first.
+
+        Raises:
+            StepError: All of them are physical backups that cannot serve this request.
+        """
+        catalog = read_catalog(self.bucket, leftovers=False)
+        found = [item for item in catalog.backups if item.name == backup]
+        if backup == "latest":
+            found = catalog.latest(source_cluster, self.kube.namespace, physical=True)
+        usable = [item for item in found if not item.physical or (backup == "latest" and self.accepts(item))]
+        if found and not usable:
+            self.check(found[0])
+        return usable or found[:1]

@@ -1,0 +1,118 @@
+"""SQL for the first server of a new cluster, before and after it clones a physical backup."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from steps.dumps.ddl_writer import sql_account
+from steps.dumps.manifest import Manifest
+from steps.errors import StepError, Temporary
+from steps.log import log
+from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.restore.disabled_events import alter_event, read_events
+from steps.restore.rows import Target
+
+METADATA = "mysql_innodb_cluster_metadata"
+_INCOMPATIBLE = frozenset({*range(3864, 3874), 1021, 1114, 3675})
+"""Errors of CLONE that a retry cannot fix: another version, platform or setting, a missing plugin, or a full disk."""
+_FOREIGN_ACCOUNTS = rf"""
+SELECT user, host FROM mysql.user WHERE (user LIKE 'mysql\_innodb\_cluster\_%' OR user = 'tiphys_binlogs')
+AND CAST(user AS BINARY) NOT IN (
+  SELECT CAST(user AS BINARY) FROM performance_schema.replication_connection_configuration
+  UNION SELECT CAST(COALESCE(attributes->>'$.recoveryAccountUser', '') AS BINARY) FROM {METADATA}.instances)
+"""
+
+
+def hold_back(connection: Any) -> None:
+    """Keep the source's events and replication channels from starting. A clone keeps the server's persisted values."""
+    if query(connection, "SELECT @@global.event_scheduler")[0][0] != "DISABLED":
+        query(connection, "SET PERSIST event_scheduler = OFF")
+    query(connection, "SET PERSIST_ONLY skip_replica_start = ON")
+
+
+def watch_clone(connection: Any, donor: str) -> bool:
+    """Return whether the server has restarted with the cloned data, and end a clone from an earlier attempt's donor.
+
+    Raises:
+        StepError: The server rejected the backup.
+    """
+    if not query(connection, "SHOW TABLES IN performance_schema LIKE 'clone_status'"):
+        return False  # The sidecar has not installed the plugin yet.
+    status = "SELECT state, source, pid, error_no, error_message FROM performance_schema.clone_status"
+    for state, source, session_id, number, message in query(connection, status):
+        if state == "In Progress" and donor and source != donor:
+            # The server would try to reach the old address for five minutes.
+            log("clone-restarted", old_donor=source, donor=donor)
+            query(connection, f"KILL QUERY {session_id:d}")
+        if state == "Failed" and source == donor and number in _INCOMPATIBLE:
+            raise StepError(
+                f"The new server rejected the backup: {message} (error {number}). Delete the cluster and its volume, "
+                "and restore again with the source's image, settings and volume size (like=backup)."
+            )
+        return bool(state == "Completed")
+    return False
+
+
+def remove_channels(connection: Any) -> None:
+    """Remove the source's replication channels. They hold its passwords, and MySQL Shell refuses such a server."""
+    for (channel,) in query(connection, "SELECT channel_name FROM performance_schema.replication_connection_status"):
+        if not channel.startswith("group_replication_"):
+            query(connection, "STOP REPLICA FOR CHANNEL %s", [channel])
+            query(connection, "RESET REPLICA ALL FOR CHANNEL %s", [channel])
+            log("channel-removed-after-clone", channel=channel)
+
+
+def accepts(address: str, credentials: Credentials) -> bool:
+    """Return whether a server accepts a password. Raise Temporary if it is unavailable."""
+    try:
+        with session(address, SERVER_PORT, credentials):
+            return True
+    except StepError as error:
+        if getattr(error.__cause__, "errno", 0) == 1045:
+            return False
+        raise Temporary(str(error)) from error
+
+
+def admit_operator(connection: Any, operator: Credentials) -> None:
+    """Do the work that the sidecar omits if it restarts after the clone.
+
+    Such a sidecar finds the source's metadata and reports the server as configured, although the operator's account
+    still has the source's password. The password is set last, because the operator starts as soon as it can log in.
+    """
+    ((was_read_only,),) = query(connection, "SELECT @@super_read_only")
+    query(connection, "SET SESSION sql_log_bin = 0")
+    query(connection, "SET GLOBAL super_read_only = OFF")
+    query(connection, f"DROP SCHEMA IF EXISTS {METADATA}")
+    query(connection, "ALTER USER %s@'%' IDENTIFIED BY %s", [operator.user, operator.password])
+    if was_read_only:
+        query(connection, "SET GLOBAL super_read_only = ON")
+    log("operator-admitted", user=operator.user)
+
+
+def remove_source_state(target: Target, manifest: Manifest) -> None:
+    """Drop the accounts that belong to the source cluster, and enable the events that its primary had enabled."""
+    enabled = {tuple(event) for event in (manifest.physical or {}).get("enabledEvents", ())}
+    with target.session() as connection:
+        remove_channels(connection)
+        query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
+        for account in query(connection, _FOREIGN_ACCOUNTS):
+            query(connection, f"DROP USER {sql_account(account)}")
+        for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
+            if event[2].endswith("SIDE_DISABLED"):  # This is the status of every event on a secondary.
+                alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")
+
+
+def set_root_password(target: Target, password: str) -> None:
+    """Give all accounts with the administrator's name a new password, and check that the old one no longer works."""
+    old = target.credentials
+    with target.session() as connection:
+        accounts = "SELECT user, host FROM mysql.user WHERE user = %s AND plugin LIKE %s"
+        for user, host in query(connection, accounts, [old.user, "%password"]):
+            query(connection, "ALTER USER %s@%s DISCARD OLD PASSWORD", [user, host])
+            if password != old.password:
+                query(connection, "ALTER USER %s@%s IDENTIFIED BY %s", [user, host, password])
+    if not accepts(target.host, replace(old, password=password)) or (
+        password != old.password and accepts(target.host, old)
+    ):
+        raise StepError(f"The password of {old.user} could not be replaced on {target.host}. Check its auth plugin.")

@@ -1,0 +1,263 @@
+"""Creates a cluster whose first server clones a physical backup from this process.
+
+After the clone, the operator's sidecar logs in with the password in the cluster's root Secret, and it does not reset
+that password (sidecar_main.py, 9.1.0-2.2.2). The Secret therefore holds the backup's password until the group exists.
+The sidecar reads `spec.initDB` each time it starts, so a retry can point it at a new address. No cluster is deleted.
+"""
+
+from __future__ import annotations
+
+import base64
+import errno
+import os
+import platform
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
+
+from steps.binlogs.replay import executed
+from steps.errors import Refused, StepError, Temporary, TimedOut
+from steps.kube.client import Kube, Object
+from steps.kube.errors import NotFound
+from steps.kube.pods import backoff_reason, name_of, why_not_ready
+from steps.log import Progress, log
+from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
+from steps.mysql.innodbcluster import new_password, pod_name
+from steps.mysql.old_volumes import MOST_SERVERS, leftover_claims
+from steps.mysql.source_spec import lookup
+from steps.mysql.topology import server_addresses
+from steps.mysql.waiting import is_rejected
+from steps.physical.donor import PORT, Donor, serve
+from steps.physical.stored import PARAMETERS, PhysicalBackup
+from steps.polling import now, poll
+from steps.restore.grants import allow_partial_revokes
+from steps.restore.physical import recipient
+from steps.restore.physical.baseline import cloned_gtids, save_baseline
+from steps.restore.physical.requirements import ARCHITECTURE_LABEL, architecture, refusal, spec_problems
+from steps.restore.rows import Target
+
+BACKUP_ANNOTATION = "tiphys.dev/physical-backup"
+"""Annotation with the name of the physical backup from which a cluster was created."""
+NEXT_PASSWORD = "nextRootPassword"
+"""Key in the root Secret with the cluster's own password, while rootPassword is the one in the backup."""
+STALL_SECONDS = 1800.0
+"""Timeout for a restore that makes no progress. It includes pulling images and the recovery after the clone."""
+
+
+class HeldBackup(PhysicalBackup):
+    """A backup whose data is not sent until `released` is set. The donor sends keep-alives in the meantime."""
+
+    def __init__(self, backup: PhysicalBackup) -> None:
+        vars(self).update(vars(backup))
+        self.released = threading.Event()
+
+    def frames(self, name: str, skip: Callable[[int], bool] = lambda chunk: False) -> Iterator[bytes]:
+        if name != PARAMETERS:
+            self.released.wait()
+        yield from super().frames(name, skip)
+
+
+def seeded_from(cluster: Object | None) -> str:
+    """Return the physical backup from which Tiphys created a cluster, or an empty string."""
+    return str(lookup(cluster, "metadata", "annotations", BACKUP_ANNOTATION) or "") if cluster else ""
+
+
+def node_architectures(kube: Kube) -> set[str]:
+    """Return the CPU architectures of the nodes, or that of this pod if the nodes cannot be read."""
+    found: set[str] = set()
+    if kube.may("list", "nodes"):
+        found = {lookup(node, "metadata", "labels", ARCHITECTURE_LABEL) or "" for node in kube.all("nodes")}
+    return found - {""} or {architecture(platform.machine())}
+
+
+def obstacles(kube: Kube, backup: PhysicalBackup, resource: Object) -> list[str]:
+    """Return the reasons why a cluster cannot be created from a backup."""
+    name, secret = name_of(resource), resource["spec"]["secretName"]
+    reasons = spec_problems(backup.manifest, resource["spec"], node_architectures(kube))
+    if claims := leftover_claims(kube, name, MOST_SERVERS):
+        reasons.append(f"PVC {', '.join(claims)} of an earlier cluster would be used instead (choose another name)")
+    if users := [name_of(each) for each in kube.all("innodbclusters") if each["spec"].get("secretName") == secret]:
+        reasons.append(f"Secret {secret} is in use by {', '.join(users)} (choose another name)")
+    elif kube.find("secrets", secret) and kube.secret(secret).get("rootUser", "root") != backup.root_account().user:
+        reasons.append(f"its administrator is {backup.root_account().user}, but Secret {secret} has another rootUser")
+    return reasons
+
+
+def seed(
+    kube: Kube,
+    backup: PhysicalBackup,
+    name: str,
+    build: Callable[[], tuple[Object, Object]],
+    seconds: float = STALL_SECONDS,
+) -> None:
+    """Create a cluster of one server from a backup, or continue an interrupted attempt. Its event scheduler stays off.
+
+    Args:
+        build: Returns the InnoDBCluster and its root Secret. It is called only if the cluster does not exist.
+        seconds: Timeout without progress.
+
+    Raises:
+        Refused: The cluster could not use the backup, or has another origin. Nothing was changed.
+        StepError: The backup is damaged, or the server rejected it.
+    """
+    manifest, cluster, secret = backup.manifest, kube.find("innodbclusters", name), None
+    if cluster is None:
+        cluster, secret = build()
+        if reasons := obstacles(kube, backup, cluster):
+            raise refusal(manifest.name, reasons)
+    elif seeded_from(cluster) != manifest.name or cluster["metadata"].get("deletionTimestamp"):
+        raise refusal(manifest.name, [f"InnoDBCluster {name} exists, and is not an unfinished restore of it"])
+    elif "initDB" not in cluster["spec"]:
+        return log("cluster-unchanged", cluster=name)
+    held, login = HeldBackup(backup), Credentials("root", new_password())
+    with ExitStack() as stack:
+        stack.callback(held.released.set)
+        donor = stack.enter_context(_donor(held, login))
+        clone = {"donorUrl": f"root@{donor.host}:{donor.port}", "secretKeyRef": {"name": f"{name}-clone-donor"}}
+        if secret:
+            cluster = _create(kube, backup, cluster, secret, clone)
+        stack.enter_context(_donor_secret(kube, cluster, login))
+        kube.patch("innodbclusters", name, {"spec": {"initDB": {"clone": clone}}})
+        log("clone-offered", backup=manifest.name, donor=f"{donor.host}:{donor.port}", bytes=donor.total)
+        target = _wait_for_group(kube, name, held, donor, seconds)
+    _take_over(kube, cluster, backup, target)
+    kube.patch("innodbclusters", name, {"spec": {"initDB": None}})
+
+
+@contextmanager
+def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
+    """Serve a backup on this pod's address, which is the one that it uses to reach the API server."""
+    api = os.environ.get("KUBERNETES_SERVICE_HOST") or "127.0.0.1"
+    if ":" in api:
+        raise Refused("MySQL cannot clone from an IPv6 address. Choose a backup that was made with method=tiphys.")
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        probe.connect((api, 443))  # This only selects a route. Nothing is sent.
+        host = probe.getsockname()[0]
+    with ExitStack() as stack:
+        try:
+            donor = stack.enter_context(serve(backup, host, PORT, login))
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+            donor = stack.enter_context(serve(backup, host, 0, login))  # Local pods share an address.
+        yield donor
+
+
+def _patch_secret(kube: Kube, name: str, values: dict[str, str | None]) -> None:
+    data = {key: value and base64.b64encode(value.encode()).decode() for key, value in values.items()}
+    kube.patch("secrets", name, {"data": data})
+
+
+def _create(kube: Kube, backup: PhysicalBackup, resource: Object, secret: Object, clone: Object) -> Object:
+    root, spec = backup.root_account(), resource["spec"]
+    if kube.find("secrets", name_of(secret)) is None:
+        kube.create("secrets", secret)
+        log("secret-created", secret=name_of(secret))
+    values = kube.secret(name_of(secret))
+    own = values.get(NEXT_PASSWORD) or values.get("rootPassword") or new_password()
+    cloned = {"rootUser": root.user, "rootHost": root.host, "rootPassword": root.password}
+    _patch_secret(kube, name_of(secret), {**cloned, NEXT_PASSWORD: own})
+    if len(node_architectures(kube)) > 1:
+        needed = architecture(backup.recording.settings["version_compile_machine"])
+        spec.setdefault("podSpec", {}).setdefault("nodeSelector", {})[ARCHITECTURE_LABEL] = needed
+    spec.update(instances=1, initDB={"clone": clone})
+    resource["metadata"].setdefault("annotations", {})[BACKUP_ANNOTATION] = backup.manifest.name
+    created = kube.create("innodbclusters", resource)
+    log("cluster-created", cluster=name_of(resource), servers=1, backup=backup.manifest.name)
+    return created
+
+
+@contextmanager
+def _donor_secret(kube: Kube, cluster: Object, login: Credentials) -> Iterator[None]:
+    """Provide the donor's password until the block ends. Without it, the operator cannot use the donor's address."""
+    name = f"{name_of(cluster)}-clone-donor"
+    owner = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "name": name_of(cluster)}
+    owner["uid"] = cluster["metadata"]["uid"]
+    metadata = {"name": name, "labels": {"app.kubernetes.io/part-of": "tiphys"}, "ownerReferences": [owner]}
+    if (found := kube.find("secrets", name)) is None:
+        values = {"rootPassword": login.password}
+        kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": values})
+    elif [each["uid"] for each in found["metadata"].get("ownerReferences", ())] == [owner["uid"]]:
+        _patch_secret(kube, name, {"rootPassword": login.password})
+    else:
+        raise StepError(f"Secret {name} does not belong to this restore. Rename it, and run the restore again.")
+    try:
+        yield
+    finally:
+        with suppress(NotFound):
+            kube.delete("secrets", name)
+
+
+def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, seconds: float) -> Target:
+    """Guide the first server through the clone, and return it when the operator has made it a primary."""
+    bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
+    for _ in (attempts := poll(seconds, interval=0.5)):
+        if not isinstance(donor.failure, Temporary):  # After an outage of S3, the server reconnects by itself.
+            donor.check()
+        try:
+            state = _advance(kube, name, backup, f"{donor.host}:{donor.port}")
+        except Temporary as error:
+            state = str(error)
+        if isinstance(state, Target):
+            bar.finish()
+            return state
+        if donor.sent > bar.done:
+            attempts.deadline = now() + seconds
+            bar.advance(donor.sent - bar.done)
+        if state != logged:
+            log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
+    donor.check()
+    raise TimedOut(
+        f"{name} made no progress for {seconds:.0f} s: {logged}. Check the log of the container sidecar in pod "
+        f"{pod_name(name, 0)}, and that the pod may connect to port {donor.port} of this step. Then run it again."
+    )
+
+
+def _advance(kube: Kube, name: str, backup: HeldBackup, donor: str) -> Target | str:
+    """Do what the first server needs now. Return it if it is the primary, and otherwise what is still missing."""
+    cluster, pods = kube.cluster(name), kube.servers(name)
+    if is_rejected(cluster) and not pods:
+        raise StepError(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
+    if not (address := server_addresses(pods).get(pod_name(name, 0))):
+        return (pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))) or "the first server has not started"
+    current, values = root_credentials(kube, cluster), kube.secret(cluster["spec"]["secretName"])
+    passwords = filter(None, [current.password, values.get(NEXT_PASSWORD), backup.root_account().password])
+    logins = (replace(current, password=password) for password in dict.fromkeys(passwords))
+    if (root := next((login for login in logins if recipient.accepts(address, login)), None)) is None:
+        return f"the server does not accept {current.user} yet"
+    with session(address, SERVER_PORT, root, what=pod_name(name, 0)) as connection:
+        if not backup.released.is_set():
+            recipient.hold_back(connection)
+            backup.released.set()
+        if lookup(cluster, "status", "createTime"):
+            return (
+                "the group has no primary" if query(connection, "SELECT @@read_only")[0][0] else Target(address, root)
+            )
+        if not recipient.watch_clone(connection, donor):
+            return "the clone has not finished"
+        recipient.remove_channels(connection)
+        conditions = {each["type"]: each["status"] for each in lookup(pods[0], "status", "conditions") or ()}
+        if conditions.get("mysql.oracle.com/configured") == "True":
+            private = kube.secret(f"{name}-privsecrets")
+            operator = replace(root, user=private["clusterAdminUsername"], password=private["clusterAdminPassword"])
+            if not recipient.accepts(address, operator):
+                recipient.admit_operator(connection, operator)
+    return "the operator has not created the group yet"
+
+
+def _take_over(kube: Kube, cluster: Object, backup: PhysicalBackup, target: Target) -> None:
+    """Check the cloned data, remove what belongs to the source, and switch to the cluster's own password."""
+    manifest, secret = backup.manifest, cluster["spec"]["secretName"]
+    with target.session() as connection:
+        gtids = cloned_gtids(manifest, executed(connection))
+        save_baseline(connection, manifest, gtids, target.credentials.user)
+    recipient.remove_source_state(target, manifest)
+    if manifest.settings.variables.get("partial_revokes") == "ON":
+        allow_partial_revokes(target)
+    values = kube.secret(secret)
+    password = values.get(NEXT_PASSWORD) or values["rootPassword"]
+    recipient.set_root_password(target, password)
+    _patch_secret(kube, secret, {"rootPassword": password, NEXT_PASSWORD: None})
+    log("clone-restored", backup=manifest.name, cluster=name_of(cluster), gtid_executed=str(gtids))

@@ -1,0 +1,158 @@
+"""The `clone-backup` step, and the part of the `restore` step that follows it."""
+
+from __future__ import annotations
+
+import os
+from contextlib import closing
+from dataclasses import asdict, replace
+from datetime import UTC, datetime
+
+import click
+
+from steps.binlogs.plan import RecoveryPlan
+from steps.binlogs.recovery_state import RecoveryState, read_recovery
+from steps.declare import option, step, target_options
+from steps.dumps.catalog import parse_time
+from steps.dumps.leases import read_lease
+from steps.errors import Refused
+from steps.kube import client
+from steps.kube.client import Object
+from steps.mysql import tls
+from steps.mysql.connection import query
+from steps.mysql.innodbcluster import (
+    CREATED_BY_ANNOTATION,
+    DEFAULT_REQUEST,
+    KEEP,
+    QUANTITY,
+    SETTINGS,
+    VERSION,
+    ClusterRequest,
+    new_cluster,
+    new_password,
+    root_secret,
+)
+from steps.mysql.option_file import same_value, settings_of
+from steps.mysql.prepared_xa import announce_prepared
+from steps.restore import recovery, request, temporary_settings
+from steps.restore.create_copy import checked_copy
+from steps.restore.disabled_events import disable_events, list_disabled
+from steps.restore.grants import allow_partial_revokes
+from steps.restore.like import like
+from steps.restore.load import RestoreOutputs
+from steps.restore.physical.baseline import continuing, read_baseline
+from steps.restore.physical.choice import NewCluster, open_backup
+from steps.restore.physical.seed import seed
+from steps.restore.replay_settings import source_values
+from steps.restore.rows import Target
+from steps.restore.settings_plan import with_variables
+from steps.s3.bucket import Bucket
+from steps.termination import fail_on_sigterm
+
+
+@step("clone-backup")
+@target_options
+@request.backup
+@like
+@option("--servers", type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers.")
+@option("--routers", type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers.")
+@option("--storage", type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
+@option("--version", type=VERSION, default=None, help="MySQL version. If empty, the backup's version is used.")
+@option("--mycnf", type=SETTINGS, default=None, help="Server settings, which are added to those of the backup.")
+@option("--environment", type=click.Choice(["test", "production", KEEP]), default=KEEP, help="Purpose of the cluster.")
+@option(
+    "--drills",
+    type=click.Choice(["allowed", "forbidden", KEEP]),
+    default=KEEP,
+    help="Whether drills may inject faults.",
+)
+def clone_backup(
+    namespace: str,
+    cluster: str,
+    backup: str,
+    like: str | None,
+    servers: int,
+    routers: int,
+    storage: str,
+    version: str | None,
+    mycnf: str | None,
+    environment: str,
+    drills: str,
+) -> None:
+    """Create a cluster of one server that clones a physical backup from this step's pod.
+
+    Nothing is created if the version, platform, settings or volume size do not fit the backup. A retry starts the copy
+    again in the same cluster. The restore step then replays binlogs, starts the event scheduler and adds servers.
+    """
+    kube, run = client.connect(namespace), os.environ.get("TIPHYS_WORKFLOW", "")
+    requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
+    with closing(Bucket.from_environment(connections=16)) as bucket, fail_on_sigterm(), read_lease(bucket, backup, run):
+        opened = open_backup(bucket, backup)
+
+        def build() -> tuple[Object, Object]:
+            wanted, source = NewCluster(kube, bucket, cluster, requested, like).plan(opened)
+            resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
+            tls.trust_for(kube, resource)  # Raises Refused if the steps could not verify the cluster's certificates.
+            if run:
+                resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
+            return resource, root_secret(cluster, new_password())
+
+        seed(kube, opened, cluster, build)
+
+
+def finish_clone(
+    target: Target,
+    cluster: Object,
+    plan: RecoveryPlan | None,
+    *,
+    workflow: str,
+    accept_missing: bool,
+    keep_events_disabled: bool,
+    later_settings: dict[str, str],
+) -> RestoreOutputs:
+    """Replay `plan`, if there is one, on a cluster that has cloned a backup, and then let its events run.
+
+    Raises:
+        Refused: An earlier run has finished the data, or has begun a recovery that this run does not continue.
+    """
+    with target.session() as connection:
+        baseline, state = read_baseline(connection), read_recovery(connection)
+        age = datetime.now(UTC) - parse_time(cluster["metadata"]["creationTimestamp"])
+        name, gtids, seconds = baseline.place, baseline.instance.gtid_executed, round(age.total_seconds(), 3)
+        outputs = RestoreOutputs(name, 0, seconds, seconds, gtids, "taken-over", "", "aes-gcm", "complete", "")
+        if state and state.done:
+            outputs = RestoreOutputs(**state.outputs)
+            if outputs.last_gtid != _last_gtid(plan and continuing(plan, baseline)) and state.workflow != workflow:
+                raise Refused.because(["this cluster was already restored to another point. Use a new cluster name"])
+        elif plan:
+            if state is None:
+                state = RecoveryState(backup=name, workflow=workflow, settings={}, outputs=asdict(outputs))
+                state.source_values = source_values(connection, with_variables(baseline, later_settings))
+                if later_settings.get("partial_revokes") == "ON":
+                    allow_partial_revokes(target)
+                temporary_settings.remember(connection, state, [*recovery.SETTINGS, *state.source_values])
+                state.save(connection)
+            outputs = recovery.recover(
+                target,
+                continuing(plan, baseline),
+                workflow=workflow,
+                accept_missing=accept_missing,
+                keep_events_disabled=keep_events_disabled,
+            )
+        elif state and state.settings:
+            raise Refused.because(["this cluster has an unfinished recovery. Run it with the same target as before"])
+        else:
+            state = state or RecoveryState(backup=name, workflow=workflow, settings={})
+            if keep_events_disabled:
+                disable_events(connection, target, state)
+            disabled, prepared = list_disabled(connection, state), announce_prepared(connection)
+            outputs = replace(outputs, disabled_events=disabled, prepared_xa=prepared)
+            replace(state, outputs=asdict(outputs), workflow=workflow, done=True).save(connection)
+    with target.session() as connection:
+        query(connection, "RESET PERSIST IF EXISTS event_scheduler")
+        if same_value(settings_of(cluster["spec"].get("mycnf", "")).get("event_scheduler", "ON"), "ON"):
+            query(connection, "SET GLOBAL event_scheduler = ON")
+    return outputs
+
+
+def _last_gtid(plan: RecoveryPlan | None) -> str:
+    return str(plan.last.gtid) if plan and plan.last else ""
