@@ -3,6 +3,8 @@
 import base64
 import json
 import os
+import socket
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -10,12 +12,15 @@ import pytest
 from cluster_health import topology
 from platform_run import wait_for
 from test_restore_point_in_time import Shop, connect
+from waiting import eventually
 
 from steps.binlogs.divergence import compare_members
 from steps.dumps.encryption import SECRET
+from steps.errors import StepError
 from steps.kube.drain import WORKFLOW_LABEL
 from steps.locks import journal
 from steps.mysql.connection import query, root_credentials
+from steps.mysql.topology import server_addresses
 from steps.restore.physical.recipient import accepts
 from steps.verify_backup.scratch_cluster import scratch_name
 from tiphys.local.containers.init_db import NO_SUPERVISOR
@@ -35,7 +40,7 @@ def change_root_password(shop, password):
 
 
 def restore_with_killed_pod_and_sidecar(platform, **parameters):
-    """Kill the step as soon as it has created the cluster, and make the sidecar fail after the clone."""
+    """Kill the step during the copy, force its retry to another address, and make the sidecar fail after the clone."""
     kube = platform.kube
     run = platform.submit("restore", cluster=COPY, create="true", backup="latest", from_cluster=SOURCE, **parameters)
 
@@ -47,9 +52,28 @@ def restore_with_killed_pod_and_sidecar(platform, **parameters):
 
     wait_for(has_donor, "the donor")
     kube.annotate("innodbclusters", COPY, {NO_SUPERVISOR: "true"})
+
+    def on_first_server(*statements):
+        address = server_addresses(kube.servers(COPY)).get(f"{COPY}-0")
+        if address:
+            with suppress(StepError), connect(platform, COPY, address) as connection:
+                return [query(connection, statement) for statement in statements][-1]
+        return None
+
+    def take_old_address():
+        url = kube.cluster(COPY)["spec"]["initDB"]["clone"]["donorUrl"]
+        host, port = url.removeprefix("root@").split(":")
+        with suppress(OSError):
+            return socket.create_server((host, int(port)))
+
+    copying = "SELECT 1 FROM performance_schema.clone_progress WHERE stage = 'FILE COPY' AND state = 'In Progress'"
+    eventually(lambda: on_first_server("SET GLOBAL clone_max_data_bandwidth = 1", copying), "the copy", interval=0.05)
     (pod,) = kube.all("pods", f"{WORKFLOW_LABEL}={run}", "status.phase=Running")
     kube.delete("pods", pod["metadata"]["name"], grace_seconds=0)
-    done = platform.ended(run, 400)
+    with eventually(take_old_address, "the donor to end"):
+        wait_for(lambda: "clone-restarted" in platform.tiphys("logs", run).stdout, "the retry")
+        on_first_server("SET GLOBAL clone_max_data_bandwidth = 0")
+        done = platform.ended(run, 400)
     assert done.phase == "Succeeded", platform.logs(done)
     assert "operator-admitted" in platform.logs(done)
     return done
@@ -110,7 +134,7 @@ def test_physical_backup_is_restored_verified_and_used_for_one_table(platform, t
             cutoff = datetime.now(UTC)
             mistake, _ = shop.drop_orders()
 
-        refused = platform.run("restore", cluster=COPY, create="true", backup=backup, version="8.4")
+        refused = platform.run("restore", cluster=COPY, create="true", backup=backup, version="8.4.2")
         assert refused.phase == "Failed" and "cannot clone" in platform.logs(refused), platform.logs(refused)
         assert not kube.find("innodbclusters", COPY) and not kube.find("secrets", f"{COPY}-root")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from steps.dumps.catalog import Backup, read_catalog
+from steps.dumps.catalog import Backup, parse_backup, read_catalog, read_head
 from steps.dumps.layout import backup_prefix
 from steps.dumps.source import S3Source
 from steps.errors import StepError, Temporary
@@ -89,10 +89,17 @@ class NewCluster:
         Raises:
             StepError: All of them are physical backups that cannot serve this request.
         """
-        catalog = read_catalog(self.bucket, leftovers=False)
-        found = [item for item in catalog.backups if item.name == backup]
         if backup == "latest":
-            found = catalog.latest(source_cluster, self.kube.namespace, physical=True)
+            found = read_catalog(self.bucket, leftovers=False).latest(
+                source_cluster, self.kube.namespace, physical=True
+            )
+        else:
+            try:
+                found = [parse_backup(backup, read_head(self.bucket, backup))]
+            except Temporary:
+                raise
+            except StepError:  # The lookup of a dump reports the error, or finds a dump that another tool made.
+                return []
         usable = [item for item in found if not item.physical or (backup == "latest" and self.accepts(item))]
         if found and not usable:
             self.check(found[0])

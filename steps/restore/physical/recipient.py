@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -37,6 +38,8 @@ def watch_clone(connection: Any, donor: str) -> bool:
     Raises:
         StepError: The server rejected the backup.
     """
+    import mysql.connector
+
     if not query(connection, "SHOW TABLES IN performance_schema LIKE 'clone_status'"):
         return False  # The sidecar has not installed the plugin yet.
     status = "SELECT state, source, pid, error_no, error_message FROM performance_schema.clone_status"
@@ -44,7 +47,8 @@ def watch_clone(connection: Any, donor: str) -> bool:
         if state == "In Progress" and donor and source != donor:
             # The server would try to reach the old address for five minutes.
             log("clone-restarted", old_donor=source, donor=donor)
-            query(connection, f"KILL QUERY {session_id:d}")
+            with suppress(mysql.connector.Error):  # The clone may have just failed by itself.
+                query(connection, f"KILL QUERY {session_id:d}")
         if state == "Failed" and source == donor and number in _INCOMPATIBLE:
             raise StepError(
                 f"The new server rejected the backup: {message} (error {number}). Delete the cluster and its volume, "

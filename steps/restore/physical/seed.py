@@ -10,7 +10,6 @@ from __future__ import annotations
 import base64
 import errno
 import os
-import platform
 import socket
 import threading
 from collections.abc import Callable, Iterator
@@ -35,6 +34,7 @@ from steps.polling import now, poll
 from steps.restore.grants import allow_partial_revokes
 from steps.restore.physical import recipient
 from steps.restore.physical.baseline import cloned_gtids, save_baseline
+from steps.restore.physical.nodes import node_architectures
 from steps.restore.physical.requirements import ARCHITECTURE_LABEL, architecture, refusal, spec_problems
 from steps.restore.rows import Target
 
@@ -62,14 +62,6 @@ class HeldBackup(PhysicalBackup):
 def seeded_from(cluster: Object | None) -> str:
     """Return the physical backup from which Tiphys created a cluster, or an empty string."""
     return str(lookup(cluster, "metadata", "annotations", BACKUP_ANNOTATION) or "") if cluster else ""
-
-
-def node_architectures(kube: Kube) -> set[str]:
-    """Return the CPU architectures of the nodes, or that of this pod if the nodes cannot be read."""
-    found: set[str] = set()
-    if kube.may("list", "nodes"):
-        found = {lookup(node, "metadata", "labels", ARCHITECTURE_LABEL) or "" for node in kube.all("nodes")}
-    return found - {""} or {architecture(platform.machine())}
 
 
 def obstacles(kube: Kube, backup: PhysicalBackup, resource: Object) -> list[str]:

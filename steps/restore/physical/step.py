@@ -114,6 +114,7 @@ def finish_clone(
     Raises:
         Refused: An earlier run has finished the data, or has begun a recovery that this run does not continue.
     """
+    runs_events = same_value(settings_of(cluster["spec"].get("mycnf", "")).get("event_scheduler", "ON"), "ON")
     with target.session() as connection:
         baseline, state = read_baseline(connection), read_recovery(connection)
         age = datetime.now(UTC) - parse_time(cluster["metadata"]["creationTimestamp"])
@@ -130,6 +131,9 @@ def finish_clone(
                 if later_settings.get("partial_revokes") == "ON":
                     allow_partial_revokes(target)
                 temporary_settings.remember(connection, state, [*recovery.SETTINGS, *state.source_values])
+                if runs_events:  # The scheduler is off only because of the clone, so the recovery must not keep that.
+                    temporary_settings.forget(state, ["event_scheduler"])
+                    state.settings["event_scheduler"] = "ON"
                 state.save(connection)
             outputs = recovery.recover(
                 target,
@@ -149,7 +153,7 @@ def finish_clone(
             replace(state, outputs=asdict(outputs), workflow=workflow, done=True).save(connection)
     with target.session() as connection:
         query(connection, "RESET PERSIST IF EXISTS event_scheduler")
-        if same_value(settings_of(cluster["spec"].get("mycnf", "")).get("event_scheduler", "ON"), "ON"):
+        if runs_events:
             query(connection, "SET GLOBAL event_scheduler = ON")
     return outputs
 

@@ -1,0 +1,17 @@
+"""Finds the CPU architectures on which a new cluster could run. The permission to list nodes is optional."""
+
+from __future__ import annotations
+
+import platform
+
+from steps.kube.client import Kube
+from steps.mysql.source_spec import lookup
+from steps.restore.physical.requirements import ARCHITECTURE_LABEL, architecture
+
+
+def node_architectures(kube: Kube) -> set[str]:
+    """Return the CPU architectures of the nodes, or that of this pod if the nodes cannot be read."""
+    found: set[str] = set()
+    if kube.may("list", "nodes"):
+        found = {lookup(node, "metadata", "labels", ARCHITECTURE_LABEL) or "" for node in kube.all("nodes")}
+    return found - {""} or {architecture(platform.machine())}

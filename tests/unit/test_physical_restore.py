@@ -1,0 +1,94 @@
+"""Tests of the checks that precede and follow the restore of a physical backup."""
+
+from dataclasses import replace
+
+import pytest
+
+from steps.dumps.manifest import Manifest
+from steps.dumps.source_settings import SourceSettings
+from steps.errors import StepError
+from steps.mysql.gtid import GtidSet
+from steps.mysql.innodbcluster import ClusterRequest, new_cluster
+from steps.physical.protocol import VERSION, Stage, State
+from steps.physical.stored import Recording
+from steps.recover_table.request import Request
+from steps.restore.physical.baseline import cloned_gtids
+from steps.restore.physical.choice import FINISHED_ANNOTATION, unfinished_backup
+from steps.restore.physical.requirements import mycnf_of, spec_problems, version_of, version_problems
+from steps.restore.physical.seed import BACKUP_ANNOTATION
+
+OLD, NEW = "aaaaaaaa-0000-0000-0000-000000000001", "bbbbbbbb-0000-0000-0000-000000000002"
+
+
+def backup(encrypted=0, **settings):
+    settings = {"version_compile_os": "Linux", "version_compile_machine": "x86_64", **settings}
+    stages = {Stage.FILE_COPY: State(Stage.FILE_COPY)._replace(disk=2 << 30)}
+    record = Recording(VERSION, settings, {}, stages, (), encrypted).to_json()
+    manifest = Manifest("b", "shop", "ns", "", "", "8.4.2", f"{OLD}:1-10", "", "", {})
+    return replace(manifest, gtid_after=f"{OLD}:1-20", physical=record)
+
+
+def problems(manifest, nodes=("amd64",), mycnf="", storage="5Gi", **spec):
+    request = ClusterRequest(1, 0, version_of(manifest, ""), mycnf_of(manifest, mycnf), storage)
+    return "; ".join(spec_problems(manifest, new_cluster("copy", request)["spec"] | spec, nodes))
+
+
+@pytest.mark.parametrize(
+    ("source", "version", "fits"),
+    [
+        ("8.4.2", "8.4.0", True),
+        ("9.7.4-commercial", "9.7.1", True),
+        ("8.0.36", "8.0.36", True),
+        ("8.0.37", "8.0.40", True),
+        ("8.0.36", "8.0.40", False),
+        ("8.4.2", "9.7.4", False),
+        ("8.4.2", "", False),
+        ("8.0.20", "8.0.20", False),
+    ],
+)
+def test_version_must_be_of_the_same_series(source, version, fits):
+    assert (not version_problems(source, version)) is fits
+
+
+def test_new_cluster_gets_the_settings_of_the_source():
+    manifest = backup(innodb_page_size="8192", character_set_server="latin1", collation_server="latin1_bin")
+    manifest = replace(manifest, settings=SourceSettings({"lower_case_table_names": "1"}))
+    assert set(mycnf_of(manifest, "max_connections=9").split(";")) == {
+        "innodb_page_size=8192",
+        "character_set_server=latin1",
+        "collation_server=latin1_bin",
+        "lower_case_table_names=1",
+        "max_connections=9",
+    }
+    assert problems(manifest) == problems(manifest, mycnf="innodb-page-size=8k") == ""
+
+
+def test_each_incompatibility_is_named():
+    assert "needs innodb_page_size=8192" in problems(backup(innodb_page_size="8192"), mycnf="innodb_page_size=16k")
+    assert "needs Linux on amd64" in problems(backup(), nodes=["arm64"])
+    assert "on arm64" in problems(backup(), podSpec={"nodeSelector": {"kubernetes.io/arch": "arm64"}})
+    assert "need 2.0Gi, but storage is 1Gi" in problems(backup(), storage="1Gi")
+    assert "no keyring" in problems(backup(encrypted=1))
+    assert problems(backup(encrypted=1), nodes=["arm64", "amd64"], keyring={"file": {}}) == ""
+
+
+def test_cloned_gtids_exclude_those_of_the_new_cluster():
+    assert str(cloned_gtids(backup(), GtidSet.parse(f"{OLD}:1-15,{NEW}:1-3"))) == f"{OLD}:1-15"
+
+
+@pytest.mark.parametrize("executed", [f"{OLD}:1-9", f"{OLD}:1-21", f"{NEW}:1-15"])
+def test_gtids_outside_the_bounds_fail_the_restore(executed):
+    with pytest.raises(StepError, match="Do not use this cluster"):
+        cloned_gtids(backup(), GtidSet.parse(executed))
+
+
+def test_finished_restore_is_resumed_only_by_its_own_run():
+    cluster = {"metadata": {"annotations": {BACKUP_ANNOTATION: "b"}}}
+    assert (unfinished_backup(cluster), unfinished_backup({"metadata": {}}), unfinished_backup(None)) == ("b", "", "")
+    cluster["metadata"]["annotations"][FINISHED_ANNOTATION] = "run"
+    assert [unfinished_backup(cluster, run) for run in ("run", "other", "")] == ["b", "", ""]
+
+
+def test_request_keeps_the_patterns_for_a_physical_backup():
+    request = Request("id", "b", "", "now", (), patterns=("shop.*", "a.b"))
+    assert Request.decode(request.encode()) == request
