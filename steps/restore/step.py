@@ -137,9 +137,9 @@ def restore(
             raise Refused.because(
                 [f"{cluster} has an unfinished restore of {cloned}. Finish it with create=true backup={cloned}"]
             )
-        rest = recovery_target and find_plan(
-            bucket, cloned, cluster, namespace, recovery_target, kube, cluster, [cloned]
-        )
+        rest = None
+        if recovery_target:
+            rest = find_plan(bucket, cloned, cluster, namespace, recovery_target, kube, cluster, [cloned])
         work = partial(
             finish_clone,
             cluster=resource,

@@ -103,7 +103,7 @@ def spec_problems(manifest: Manifest, spec: Mapping[str, Any], architectures: Co
     if recording.encrypted_tablespaces and not spec.get("keyring"):
         problems.append("it has encrypted tablespaces, but the cluster would have no keyring (set like)")
     storage = lookup(spec, "datadirVolumeClaimTemplate", "resources", "requests", "storage")
-    if storage and parse_quantity(storage) < recording.disk_bytes:
+    if storage and parse_quantity(storage) < recording.disk_bytes:  # type: ignore[no-untyped-call]
         problems.append(f"its files need {recording.disk_bytes / 2**30:.1f}Gi, but storage is {storage}")
     return problems
 
