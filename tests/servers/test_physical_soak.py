@@ -60,13 +60,18 @@ physical_help.at_stage(pytest.MonkeyPatch(), int(sys.argv[1]), lambda: os.kill(o
 physical_help.take(Bucket.from_environment(), sys.argv[2], "killed")
 """
 RELEASED_CODE = """
-import sys
-from steps.dumps.catalog import find_backup, read_catalog
-from steps.dumps.manifest import Manifest
-from steps.dumps.source import read_all
+import os, sys
 from steps.errors import StepError
-from steps.prune_backups.step import apply, make_plan, read_rules
-from steps.s3.bucket import Bucket
+if os.path.isdir("steps/dumps"):
+    from steps.dumps.catalog import find_backup, read_catalog
+    from steps.dumps.manifest import Manifest
+    from steps.dumps.source import read_all
+    from steps.prune_backups.step import Bucket, apply, make_plan, read_rules
+else:
+    from steps.backup.catalogue import find as find_backup, read_catalogue as read_catalog
+    from steps.backup.prune import Bucket, Manifest, carry_out as apply, make_plan, rules_of as read_rules
+    from steps.backup.source import read_all
+assert all(module.__file__.startswith(os.getcwd()) for name, module in sys.modules.items() if name[:6] == "steps.")
 bucket, cluster = Bucket.from_environment(), "released"
 catalog = read_catalog(bucket)
 apply(bucket, make_plan(bucket, catalog, cluster, "tiphys", read_rules(None, {"keep_last": 1, "max_count": 1})))
@@ -217,7 +222,8 @@ def test_killed_step_leaves_nothing_after_the_exit_handler_and_pruning(original,
 
 
 @STAGES
-def test_killed_donor_fails_the_backup_and_leaves_nothing(original, bucket, monkeypatch, stage):
+def test_killed_donor_fails_the_backup_and_leaves_nothing_after_the_next_one(original, bucket, monkeypatch, stage):
+    change_stage = recorder.Recorder._change_stage
     at_stage(monkeypatch, stage, original.kill)
     try:
         with pytest.raises(Temporary):
@@ -226,7 +232,10 @@ def test_killed_donor_fails_the_backup_and_leaves_nothing(original, bucket, monk
         original.kill()
         original.start()
         original.wait()
-    assert donor_is_free(original) and not leftovers(bucket, "lost")
+    assert not leftovers(bucket, "lost")
+    monkeypatch.setattr(recorder.Recorder, "_change_stage", change_stage)
+    take(bucket)  # A crashed server keeps its archived redo until the next clone.
+    eventually(lambda: donor_is_free(original), "the archived redo to be freed", 30)
 
 
 @STAGES
@@ -266,7 +275,7 @@ def test_earlier_releases_neither_choose_nor_prune_finished_or_running_backups(o
         before = bucket.keys("backups/released-")
         for checkout in os.environ["TIPHYS_RELEASED"].split(":"):
             environment = {**os.environ, **s3_environment(bucket), "PYTHONPATH": checkout}
-            command = [sys.executable, "-c", RELEASED_CODE]
+            command = [sys.executable, "-B", "-c", RELEASED_CODE]
             result = subprocess.run(command, env=environment, cwd=checkout, capture_output=True, text=True, check=False)
             assert result.returncode == 0 and "format 3" in result.stdout, result.stderr + result.stdout
             assert len(result.stdout.splitlines()) == 4  # latest, two finished backups and the running one
