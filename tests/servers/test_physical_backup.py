@@ -93,7 +93,7 @@ def test_manifest_has_what_a_restore_must_check_and_no_secret(stored, bucket):
     names = ("version", "version_compile_os", "version_compile_machine", "innodb_page_size", "collation_server")
     (values,) = sql(SOURCE, f"SELECT {', '.join(f'@@{name}' for name in names)}")
     assert [stored.recording.settings[name] for name in names] == list(map(str, values))
-    assert stored.recording.settings["character_set_server"] == "utf8mb4"
+    assert stored.recording.settings["character_set_server"] == sql(SOURCE, "SELECT @@character_set_server")[0][0]
     assert (stored.recording.plugins["clone"], stored.recording.encrypted_tablespaces) == ("mysql_clone.so", 0)
     prefix = backup_prefix(stored.manifest.name)
     assert ROOT.password.encode() not in bucket.get(prefix + MANIFEST)
@@ -112,7 +112,7 @@ def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored
     with ThreadPoolExecutor(1) as pool:
         assert StoredCluster(Manifests(bucket, pool), "tiphys", cluster).last_backup().at == backup.begin
     shown = "\n".join(page(backup, stored.manifest, Decision(name, True, ("the newest",)), catalog.at, bucket.name))
-    assert "physical" in shown and "utf8mb4_0900_ai_ci" in shown
+    assert "physical" in shown and stored.recording.settings["collation_server"] in shown
     for wanted in (name, "latest"):
         assert find_backup(bucket, wanted, cluster, "tiphys", physical=True).prefix == backup_prefix(name)
         with pytest.raises(NotADump, match=f"{name} is a physical backup"):
