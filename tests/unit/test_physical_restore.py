@@ -1,19 +1,22 @@
 """Tests of the checks that precede and follow the restore of a physical backup."""
 
 from dataclasses import replace
+from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 
+from steps.dumps.catalog import Backup, Catalog
 from steps.dumps.manifest import Manifest
 from steps.dumps.source_settings import SourceSettings
-from steps.errors import StepError
+from steps.errors import Refused, StepError
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster
 from steps.physical.protocol import VERSION, Stage, State
 from steps.physical.stored import Recording
 from steps.recover_table.request import Request
 from steps.restore.physical.baseline import cloned_gtids
-from steps.restore.physical.choice import FINISHED_ANNOTATION, unfinished_backup
+from steps.restore.physical.choice import FINISHED_ANNOTATION, NewCluster, unfinished_backup
 from steps.restore.physical.requirements import mycnf_of, spec_problems, version_of, version_problems
 from steps.restore.physical.seed import BACKUP_ANNOTATION
 
@@ -92,3 +95,19 @@ def test_finished_restore_is_resumed_only_by_its_own_run():
 def test_request_keeps_the_patterns_for_a_physical_backup():
     request = Request("id", "b", "", "now", (), patterns=("shop.*", "a.b"))
     assert Request.decode(request.encode()) == request
+
+
+@pytest.mark.parametrize(
+    ("needs_dump", "existing"), [(["tables applies only to a dump"], None), ([], {"metadata": {}})]
+)
+def test_latest_passes_over_a_physical_backup_that_cannot_serve_the_request(monkeypatch, needs_dump, existing):
+    at = datetime.now(UTC)
+    dump = Backup("dump", "shop", "ns", at, at, 0, 0, "tiphys", None, "8.4.2", "")
+    catalog = Catalog(at, [replace(dump, name="files", method="physical"), dump])
+    monkeypatch.setattr("steps.restore.physical.choice.read_catalog", lambda *_, **__: catalog)
+    kube = SimpleNamespace(namespace="ns", find=lambda *_: existing)
+    new = NewCluster(kube, None, "copy", ClusterRequest(1, 0), None, needs_dump)
+    assert new.candidates("latest", "shop") == [dump]
+    catalog.backups.remove(dump)
+    with pytest.raises(Refused, match=r"files is a physical backup.*recover-table"):
+        new.candidates("latest", "shop")
