@@ -1,9 +1,10 @@
-"""The backup step, which writes a consistent dump of a cluster to S3 in MySQL Shell's format."""
+"""The backup step, which writes a consistent dump in MySQL Shell's format, or a physical backup, to S3."""
 
 from __future__ import annotations
 
 import os
 import time
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -13,6 +14,7 @@ import click
 from steps.backup import operator_backup
 from steps.backup.dump import DumpOptions, write_backup
 from steps.backup.memory import plan_memory
+from steps.backup.physical import PhysicalOptions, require_key, write_physical_backup
 from steps.backup.rate_limit import RateLimiter
 from steps.backup.snapshot import LOCK_TIMEOUT_SECONDS, take_snapshot
 from steps.binlogs.divergence import compare_members
@@ -20,7 +22,7 @@ from steps.declare import option, parameter, step, target_options
 from steps.dumps.encryption import Keyring
 from steps.dumps.histograms import read_histograms
 from steps.dumps.leases import read_lease
-from steps.dumps.manifest import Manifest
+from steps.dumps.manifest import PHYSICAL, Manifest
 from steps.dumps.name_pattern import split_patterns
 from steps.dumps.row_reader import SESSION_SQL
 from steps.dumps.server_schema import Selection, read_enabled_events
@@ -34,6 +36,7 @@ from steps.mysql.source_spec import SourceSpec
 from steps.mysql.topology import QUEUES_SQL, Member, Topology, read_topology
 from steps.parameters import OBJECT_NAME, Text
 from steps.s3.bucket import Bucket
+from steps.termination import fail_on_sigterm
 
 PATTERNS = Text("patterns of schemas and tables, separated by commas", "A-Za-z0-9_.,*?$`-", 1000, form="patterns")
 BYTES_PER_CHUNK = 64 * 1000 * 1000
@@ -43,7 +46,7 @@ MEMORY_MIB = 256
 @dataclass(frozen=True)
 class BackupOutputs:
     backup: str = parameter("Name of the backup.", is_global=True)
-    rows: int = parameter("Number of rows.", is_global=True)
+    rows: int = parameter("Number of rows, or 0 for a physical backup.", is_global=True)
     bytes: int = parameter("Size in the bucket, in bytes.", is_global=True)
     seconds: float = parameter("Duration in seconds.", is_global=True)
     omitted: str = parameter("Broken views that were left out, separated by commas.", is_global=True)
@@ -62,10 +65,11 @@ class BackupOutputs:
 @option("--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that read rows.")
 @option(
     "--method",
-    type=click.Choice(["tiphys", "operator"]),
+    type=click.Choice(["tiphys", "operator", PHYSICAL]),
     default="tiphys",
     help="Backup method. With tiphys, this step writes the dump. With operator, Oracle's operator writes it "
-    "from a MySQLBackup, and this step reads it back to verify it.",
+    "from a MySQLBackup, and this step reads it back to verify it. With physical, this step stores an encrypted "
+    "copy of the InnoDB files, which restores much faster, but only whole and into the same MySQL series.",
 )
 @option(
     "--server",
@@ -116,12 +120,18 @@ def backup(
     """Write a consistent backup of a cluster's schemas, tables, views, stored programs and accounts to S3.
 
     By default, it reads from the ONLINE secondary with the least lag, or from the primary if there is no secondary. The
-    backup is a dump that MySQL Shell can load, plus a tiphys.json that lists each file's size and checksum.
+    backup is a dump that MySQL Shell can load, plus a tiphys.json that lists each file's size and checksum. With
+    method=physical, it is an encrypted copy of the InnoDB files instead.
     """
     if method == "operator" and (server or rate_limit):
         raise BadParameters(
             "method=operator does not support server or rate-limit, because the operator controls the dump. Omit "
             "both parameters."
+        )
+    if method == PHYSICAL and (split_patterns(include) or split_patterns(exclude)):
+        raise BadParameters(
+            "method=physical does not support include or exclude, because it copies the whole server. Omit both "
+            "parameters, or use method=tiphys."
         )
     if allow_diverged and server in (None, "", "secondary"):
         raise BadParameters(
@@ -129,6 +139,8 @@ def backup(
             "and use method=tiphys."
         )
     keyring = Keyring.read(os.environ)
+    if method == PHYSICAL:
+        require_key(keyring, namespace)
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
@@ -158,20 +170,22 @@ def backup(
             )
             return _outputs(manifest, seconds)
         selection = Selection(split_patterns(include), split_patterns(exclude), (credentials.user,))
-        manifest, seconds = back_up(
-            topology,
-            credentials,
-            bucket,
-            namespace,
-            selection,
-            parallel=parallel,
-            keyring=keyring,
-            server=server or "",
-            rate_limit=rate_limit,
-            lock_timeout=lock_timeout,
-            memory=memory,
-            cluster_spec=cluster_spec,
-        )
+        with fail_on_sigterm() if method == PHYSICAL else nullcontext():
+            manifest, seconds = back_up(
+                topology,
+                credentials,
+                bucket,
+                namespace,
+                selection,
+                parallel=parallel,
+                keyring=keyring,
+                server=server or "",
+                rate_limit=rate_limit,
+                lock_timeout=lock_timeout,
+                memory=memory,
+                cluster_spec=cluster_spec,
+                physical=method == PHYSICAL,
+            )
     finally:
         bucket.close()
     return _outputs(manifest, seconds)
@@ -196,6 +210,7 @@ def back_up(
     lock_timeout: float = LOCK_TIMEOUT_SECONDS,
     memory: int = MEMORY_MIB,
     cluster_spec: dict[str, Any] | None = None,
+    physical: bool = False,
 ) -> tuple[Manifest, float]:
     """Back up a group with a known topology. Return the manifest and the duration in seconds.
 
@@ -209,6 +224,7 @@ def back_up(
         lock_timeout: Seconds to wait for running DDL.
         memory: Memory limit of the process, in MiB.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+        physical: Whether to write a physical backup, which ignores `selection`, `bytes_per_chunk` and `lock_timeout`.
 
     Raises:
         BadParameters: The memory limit is too small, or the server does not exist.
@@ -229,12 +245,33 @@ def back_up(
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
         query(connection, SESSION_SQL)
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
-        events = read_enabled_events(connection)
-        histograms = read_histograms(connection)
+        events = frozenset[tuple[str, str]]() if physical else read_enabled_events(connection)
+        histograms = {} if physical else read_histograms(connection)
         settings = read_settings(connection)
     source = choose_source(topology, queues, server)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
+    if physical:
+        if recovering := [member.pod for member in topology.members if member.state == "RECOVERING"]:
+            raise Temporary(
+                f"{recovering[0]} is RECOVERING and may need to clone {source.pod}. Wait until it is ONLINE."
+            )
+        if source is topology.primary:
+            log("primary-cloned", source=source.pod, meaning="the backup competes with clients and can delay DDL")
+        request = PhysicalOptions(
+            name,
+            topology.cluster,
+            namespace,
+            source.pod,
+            source.address,
+            require_key(keyring, namespace),
+            budget.readers,
+            rate_limit,
+            settings,
+            cluster_spec,
+        )
+        with read_lease(bucket, name):
+            return write_physical_backup(bucket, credentials, request), time.monotonic() - started
     options = DumpOptions(
         name,
         topology.cluster,

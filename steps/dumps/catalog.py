@@ -5,18 +5,16 @@ Manifests are read concurrently. Only the start of each ``tiphys.json`` is read,
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
-from steps.dumps.encryption import MAGIC
 from steps.dumps.json_head import head_of
-from steps.dumps.layout import DONE, FOLDER, INSTANCE, InvalidDump, backup_prefix, loads
-from steps.dumps.manifest import FORMAT, FORMATS, MANIFEST
+from steps.dumps.layout import FOLDER, InvalidDump, backup_prefix, loads
+from steps.dumps.manifest import FORMAT, FORMATS, MANIFEST, PHYSICAL, NotADump, is_physical_manifest
+from steps.dumps.origin import BACKUP_NAME, NAMESPACE_FIELD, OPERATOR_REQUESTS, origin_of
 from steps.dumps.source import S3Source
 from steps.dumps.verifications import FAIL, PASS, VERIFICATIONS, Verification, latest_of, parse_time, read_verifications
 from steps.errors import BadParameters, StepError, Temporary
@@ -29,6 +27,7 @@ __all__ = [
     "BACKUP_NAME",
     "FAIL",
     "HEAD_BYTES",
+    "NAMESPACE_FIELD",
     "OPERATOR_REQUESTS",
     "PASS",
     "VERIFICATIONS",
@@ -45,17 +44,8 @@ __all__ = [
     "read_verifications",
 ]
 
-OPERATOR_REQUESTS = "asked"
-"""Bucket folder with one marker object for each unfinished backup that is encrypted or made by the operator."""
-
-NAMESPACE_FIELD = "tiphysNamespace"
-"""The JSON field that holds an unfinished backup's namespace, in a request marker or in ``@.json``."""
-
 HEAD_BYTES = 16 * 1024
 """Number of bytes to read from the start of tiphys.json. The summary fields precede the tables and files."""
-
-BACKUP_NAME = re.compile(r"(?P<cluster>[a-z]([a-z0-9-]*[a-z0-9])?)-\d{8}-\d{6}")
-"""Matches the names of backups that Tiphys creates."""
 
 
 @dataclass(frozen=True)
@@ -67,9 +57,9 @@ class Backup:
         begin: Time of the snapshot.
         rows: Total row count, or None if it was not recorded.
         size: Total size of all objects, in bytes.
-        method: Backup method: tiphys or operator.
+        method: Backup method: tiphys, operator or physical.
         encryption: Encryption parameters, or None if the backup is not encrypted.
-        gtid_executed: GTID set of the snapshot.
+        gtid_executed: GTID set of the snapshot. A physical backup has at least this set, and at most `gtid_after`.
         verification: Latest verification, or None if there is none.
         include: Include patterns, or empty if the backup was not limited.
         omitted: Broken views that were left out.
@@ -94,6 +84,11 @@ class Backup:
     omitted: tuple[str, ...] = ()
     verification_unreadable: bool = False
     unprefixed: bool = False
+    gtid_after: str = ""
+
+    @property
+    def physical(self) -> bool:
+        return self.method == PHYSICAL
 
     @property
     def selection(self) -> str:
@@ -158,9 +153,12 @@ class Catalog:
         """Return the finished backups of one cluster, newest snapshot first."""
         return [backup for backup in self.backups if (backup.cluster, backup.namespace) == (cluster, namespace)]
 
-    def latest(self, cluster: str, namespace: str) -> list[Backup]:
-        """Return a cluster's candidates for `latest`. Backups with `include` count only if there are no others."""
-        backups = self.of(cluster, namespace)
+    def latest(self, cluster: str, namespace: str, *, physical: bool = False) -> list[Backup]:
+        """Return a cluster's candidates for `latest`. Backups with `include` count only if there are no others.
+
+        Physical backups count only if `physical` is true.
+        """
+        backups = [backup for backup in self.of(cluster, namespace) if physical or not backup.physical]
         return [backup for backup in backups if not backup.include] or backups
 
 
@@ -281,7 +279,8 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
     Raises:
         InvalidDump: The manifest is damaged, has a newer format, or belongs to another backup.
     """
-    if document.get("format") not in FORMATS:
+    is_physical = is_physical_manifest(document)
+    if document.get("format") not in FORMATS and not is_physical:
         raise InvalidDump(f"{MANIFEST} has format {document.get('format')!r}, but Tiphys reads only up to {FORMAT}")
     if document.get("name") != name:
         raise InvalidDump(
@@ -297,7 +296,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             end=parse_time(str(document["end"])),
             rows=None if rows is None else int(rows),
             size=int(document["bytes"]),
-            method=str(document.get("method") or "tiphys"),
+            method=PHYSICAL if is_physical else str(document.get("method") or "tiphys"),
             encryption=document.get("encryption") or None,
             server_version=str(document["serverVersion"]),
             gtid_executed=str(document["gtidExecuted"]),
@@ -305,6 +304,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             include=tuple(str(item) for item in document.get("include") or ()),
             exclude=tuple(str(item) for item in document.get("exclude") or ()),
             omitted=tuple(str(item) for item in document.get("omitted") or ()),
+            gtid_after=str(document.get("gtidAfter") or ""),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error
@@ -328,38 +328,15 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
     if backup_prefix(name) + MANIFEST in keys or not (objects or uploads):
         return None  # The backup was finished or deleted after the listing.
     newest = max([*(item.modified for item in objects), *(item.begun for item in uploads)])
-    ours, namespace = _origin(bucket, name, keys)
+    ours, namespace = origin_of(bucket, name, keys)
     return UnfinishedBackup(name, newest, sum(item.size for item in objects), keys, uploads, ours, namespace)
 
 
-def _origin(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str]:
-    """Return whether Tiphys started a backup, either directly or through the operator, and its namespace if known.
-
-    Operator backups and encrypted backups have a marker, except for encrypted backups of earlier versions. Others are
-    identified by ``@.json``, or by name if that file is missing.
-    """
-    marker = f"{OPERATOR_REQUESTS}/{name}"
-    if marker in bucket.keys(marker):
-        with suppress(ObjectNotFound, ObjectUnreadable, InvalidDump):  # Older markers are empty.
-            return True, str(loads(marker, bucket.get(marker)).get(NAMESPACE_FIELD) or "")
-        return True, ""
-    try:
-        if backup_prefix(name) + INSTANCE in keys:
-            content = bucket.get(backup_prefix(name) + INSTANCE)
-            if content.startswith(MAGIC):  # Only Tiphys writes this header. The key would be in tiphys.json.
-                return True, ""
-            instance = loads(INSTANCE, content)
-            return str(instance.get("dumper", "")).startswith("tiphys "), str(instance.get(NAMESPACE_FIELD) or "")
-    except (ObjectNotFound, ObjectUnreadable, InvalidDump):
-        return False, ""
-    return BACKUP_NAME.fullmatch(name) is not None and backup_prefix(name) + DONE not in keys, ""
-
-
-def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str) -> S3Source:
+def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False) -> S3Source:
     """Return the source for a named backup, or for the cluster's newest backup if the name is ``latest``.
 
     ``latest`` selects the newest snapshot of the cluster in this namespace. Backups that were limited with `include`
-    are considered only if there are no others.
+    are considered only if there are no others. Unless `physical` is true, physical backups are skipped or refused.
 
     Raises:
         BadParameters: The backup does not exist.
@@ -369,8 +346,10 @@ def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str) -> S3
         catalog = read_catalog(bucket, leftovers=False)
         for name, reason in catalog.unreadable.items():
             log("backup-unreadable", backup=name, why=reason)
-        if candidates := catalog.latest(cluster, namespace):
+        if candidates := catalog.latest(cluster, namespace, physical=physical):
             return S3Source(bucket, backup_prefix(candidates[0].name))
+        if skipped := catalog.of(cluster, namespace):
+            raise NotADump(skipped[0].name)
         raise StepError(
             f"{bucket.url(FOLDER)}/ contains no finished backup of {namespace}/{cluster}. Set backup=NAME to "
             "use a backup of another cluster, or create a backup first."
@@ -378,11 +357,15 @@ def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str) -> S3
     keys = bucket.holder(backup_prefix(backup)).keys(backup_prefix(backup))
     if not keys:
         raise BadParameters(f"{bucket.url()} has no backup {backup}. {_suggest_backups(bucket, cluster, namespace)}")
-    if backup_prefix(backup) + MANIFEST not in keys and _origin(bucket, backup, list(keys))[0]:
+    if backup_prefix(backup) + MANIFEST not in keys and origin_of(bucket, backup, list(keys))[0]:
         raise StepError(
             f"{backup} has no {MANIFEST}, so it was never finished or is being deleted, and its data may be "
             f"incomplete. {_suggest_backups(bucket, cluster, namespace)}"
         )
+    if not physical and backup_prefix(backup) + MANIFEST in keys:
+        head = _head_or_error(bucket, backup)
+        if isinstance(head, dict) and is_physical_manifest(head):
+            raise NotADump(backup)
     return S3Source(bucket, backup_prefix(backup))
 
 
