@@ -19,6 +19,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     ),
     "check-cluster": ("steps.check_cluster.step:check_cluster", "Check a cluster's health."),
     "decrypt-backup": ("steps.backup.decrypt:decrypt_backup", "Decrypt a backup to plain files."),
+    "clone-backup": ("steps.restore.physical.step:clone_backup", "Create a cluster from a physical backup."),
     "create-copy": ("steps.restore.create_copy:create_copy", "Create a cluster with the spec of another one."),
     "deploy-cluster": ("steps.deploy_cluster.step:deploy_cluster", "Create a cluster, or update an existing one."),
     "dispatch-alerts": ("steps.alerts.dispatch_alerts:dispatch_alerts", "Start runbooks for firing alerts."),
@@ -65,6 +66,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "recover-preflight": ("steps.recover_table.step:recover_preflight", "Plan the recovery of tables."),
     "recover-remove": ("steps.recover_table.cleanup:recover_remove", "Remove a table recovery's temporary objects."),
     "recover-table": ("steps.recover_table.step:recover_table", "Recover tables to a point in time."),
+    "release-donor": ("steps.backup.release:release_donor", "Clean up after an interrupted physical backup."),
     "restore": ("steps.restore.step:restore", "Restore a backup, or selected schemas and tables."),
     "rolling-restart": (
         "steps.rolling_restart.step:rolling_restart",
@@ -82,6 +84,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "topology-undo": ("steps.set_topology.undo:topology_undo", "Switch back from multi-primary mode."),
     "undo-preflight": ("steps.undo_transaction.step:undo_preflight", "Plan the undo of transactions."),
     "undo-transaction": ("steps.undo_transaction.step:undo_transaction", "Reverse the row changes of transactions."),
+    "unpack-backup": ("steps.backup.unpack:unpack_backup", "Turn a physical backup into a data directory."),
     "upgrade-cluster": ("steps.upgrade_cluster.step:upgrade_cluster", "Upgrade servers and Routers, one at a time."),
     "verify-checks": ("steps.verify_backup.checks:verify_checks", "Compare restored data with its backup."),
     "verify-late-report": (

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from hera.workflows import WorkflowTemplate
+from hera.workflows import Steps, WorkflowTemplate
 
+from steps.backup.release import release_donor
 from steps.backup.step import backup
-from workflows.pack import container, runbook, workflow_parameters
+from workflows.overrides import AFTER_FAILURE
+from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MOVING
 
 DESCRIPTION = """\
@@ -14,7 +16,11 @@ Clients can read and write during the backup. The data is read from the secondar
 
 MySQL Shell and Oracle's operator can also load the backup. The output `backup` is its name. A failed run leaves no
 backup.
+
+With `method=physical`, the backup is an encrypted copy of the InnoDB files, which restores much faster than a dump.
 """
+
+_IS_PHYSICAL = "{{=lower(trim(workflow.parameters.method)) == 'physical'}}"
 
 
 def build() -> WorkflowTemplate:
@@ -25,6 +31,10 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([backup]),
         service_account="tiphys-backups",
+        on_exit="afterwards",
     ) as template:
         container(backup, s3=True, backup_key=True, size=MOVING)
+        release = container(release_donor, timeout="5m")
+        with Steps(name="afterwards"):
+            call(release_donor, release, when=f"{AFTER_FAILURE} && {_IS_PHYSICAL}")
     return template

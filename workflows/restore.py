@@ -59,6 +59,7 @@ def build() -> WorkflowTemplate:
             find_backup, s3=True, backup_key=True, size=READING
         )  # This step may analyze the binlog archive.
         clone_container = container(clone_backup, s3=True, backup_key=True, size=MOVING)
+        clone_container.service_account_name = "tiphys-clones"
         copy_container = container(create_copy, s3=True, backup_key=True, size=READING)
         deploy_container = container(deploy_cluster)
         restore_container = container(restore, s3=True, backup_key=True, size=MOVING)

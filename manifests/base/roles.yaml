@@ -189,6 +189,19 @@ rules:
     resourceNames: ["tiphys-clusters"]
     verbs: ["get"]
 ---
+# The step that restores a physical backup needs this in addition to the runbook role. It replaces the new cluster's
+# root password and deletes its donor Secret. The names vary, so RBAC cannot restrict the rule to those two Secrets.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tiphys-clones
+  labels:
+    app.kubernetes.io/part-of: tiphys
+rules:
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["patch", "delete"]
+---
 # incident-report only reads. For the operator's log, see manifests/examples/operator-log.yaml.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -230,7 +243,7 @@ rules:
     verbs: ["get", "list", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["secrets"]
-    verbs: ["get", "create", "delete"]
+    verbs: ["get", "create", "patch", "delete"]
   # Patch annotates a scratch server that restarted during the replay, so that the operator retries.
   - apiGroups: [""]
     resources: ["pods"]
@@ -627,6 +640,9 @@ roleRef:
   name: tiphys-executor
 subjects:
   - kind: ServiceAccount
+    name: tiphys-clones
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-alerts
     namespace: tiphys
   - kind: ServiceAccount
@@ -783,6 +799,9 @@ roleRef:
   name: tiphys-runbooks
 subjects:
   - kind: ServiceAccount
+    name: tiphys-clones
+    namespace: tiphys
+  - kind: ServiceAccount
     name: tiphys-runbooks
     namespace: tiphys
   # reap undoes the changes that drills left behind.
@@ -821,6 +840,9 @@ roleRef:
   kind: ClusterRole
   name: tiphys-nodes
 subjects:
+  - kind: ServiceAccount
+    name: tiphys-clones
+    namespace: tiphys
   - kind: ServiceAccount
     name: tiphys-runbooks
     namespace: tiphys
@@ -1012,4 +1034,19 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: tiphys-incidents
+    namespace: tiphys
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tiphys-clones
+  labels:
+    app.kubernetes.io/part-of: tiphys
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tiphys-clones
+subjects:
+  - kind: ServiceAccount
+    name: tiphys-clones
     namespace: tiphys

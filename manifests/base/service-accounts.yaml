@@ -62,6 +62,15 @@ metadata:
   labels:
     app.kubernetes.io/part-of: tiphys
 ---
+# Only for the step that restores a physical backup, which can change and delete Secrets.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: tiphys-clones
+  namespace: tiphys
+  labels:
+    app.kubernetes.io/part-of: tiphys
+---
 # Only for set-config, which can change ConfigMaps.
 apiVersion: v1
 kind: ServiceAccount

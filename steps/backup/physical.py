@@ -45,6 +45,7 @@ class PhysicalOptions:
         rate_limit: Maximum MB per second while the files are copied, or 0 for no limit.
         settings: The primary's settings, or None to record those of the donor.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+        enabled_events: Events that are enabled on the primary. A secondary's files do not show this.
     """
 
     name: str
@@ -57,6 +58,7 @@ class PhysicalOptions:
     rate_limit: float = 0
     settings: SourceSettings | None = None
     cluster_spec: dict[str, Any] | None = None
+    enabled_events: frozenset[tuple[str, str]] = frozenset()
 
 
 def require_key(keyring: Keyring | None, namespace: str) -> Keyring:
@@ -123,7 +125,8 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
             settings=settings,
             cluster_spec=options.cluster_spec,
             gtid_after=after,
-            physical=replace(recording, encrypted_tablespaces=encrypted, credentials=root.seal(cipher)).to_json(),
+            physical=replace(recording, encrypted_tablespaces=encrypted, credentials=root.seal(cipher)).to_json()
+            | {"enabledEvents": sorted(options.enabled_events)},
         )
         check_objects(bucket, prefix, manifest)
         writer.end(manifest)

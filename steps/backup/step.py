@@ -245,7 +245,7 @@ def back_up(
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
         query(connection, SESSION_SQL)
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
-        events = frozenset[tuple[str, str]]() if physical else read_enabled_events(connection)
+        events = read_enabled_events(connection)
         histograms = {} if physical else read_histograms(connection)
         settings = read_settings(connection)
     source = choose_source(topology, queues, server)
@@ -269,6 +269,7 @@ def back_up(
             rate_limit,
             settings,
             cluster_spec,
+            enabled_events=events,
         )
         with read_lease(bucket, name):
             return write_physical_backup(bucket, credentials, request), time.monotonic() - started

@@ -58,7 +58,8 @@ def span_of(backup: Backup, extent: Extent) -> Span | None:
     if not (is_confirmed(backup, extent) or in_backup.contains(extent.last.known)):
         return None
     gap = next((gap for gap in extent.last.gaps if not in_backup.contains(gap.gtids)), None)
-    begin = backup.begin + timedelta(seconds=1)  # A backup records its snapshot time in whole seconds.
+    # A backup records its times in whole seconds. A physical backup's data is that of a time just before its end.
+    begin = (backup.end if backup.physical else backup.begin) + timedelta(seconds=1)
     return Span(begin, max(begin, gap.after if gap else extent.complete_until), gap)
 
 

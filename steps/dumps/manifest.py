@@ -31,7 +31,8 @@ class NotADump(Refused):
     def __init__(self, name: object) -> None:
         super().__init__(
             f"{name} is a physical backup, but this operation needs a dump. Choose a backup that was made with "
-            "method=tiphys, or turn this one into a data directory with `step unpack-backup`."
+            "method=tiphys, restore all of this one into a new cluster with create=true, copy tables from it with "
+            "recover-table, or turn it into a data directory with `step unpack-backup`."
         )
 
 

@@ -91,7 +91,7 @@ def backup_status(cluster: Object, catalog: Catalog | str, limit: timedelta = BA
     backups, production = labels.get(BACKUPS_LABEL) == "on", labels.get(ENVIRONMENT_LABEL) == "production"
     if isinstance(catalog, str):
         return BackupStatus(backups, production, age, error=catalog, limit=limit, at=now)
-    own_backups = catalog.latest(str(meta["name"]), str(meta["namespace"]))
+    own_backups = catalog.latest(str(meta["name"]), str(meta["namespace"]), physical=True)
     usable = next((backup for backup in own_backups if backup.verdict != "FAIL"), None)
     pass_times = [backup.verification.at for backup in own_backups if backup.verification and backup.verdict == "PASS"]
     return BackupStatus(

@@ -24,7 +24,8 @@ LABELS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
 """The labels that can be declared, with their allowed values and alternative spellings."""
 
 ANNOTATIONS = tuple(
-    DOMAIN + name for name in ("backup", "verify-backup", "prune-backups", "archive-binlogs", "game-day", "app-url")
+    DOMAIN + name
+    for name in ("backup", "weekly-backup", "verify-backup", "prune-backups", "archive-binlogs", "game-day", "app-url")
 )
 """The annotations that can be declared. Locks and other state are valid only on the InnoDBCluster itself."""
 

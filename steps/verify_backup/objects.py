@@ -49,7 +49,7 @@ def verify_objects(order: Path) -> VerifyObjectsOutputs:
         bucket = Bucket.from_environment(connections=request.parallel + 4)
         try:
             with read_lease(bucket, request.backup, request.run, lingers=True):
-                manifest = Manifest.parse(bucket.get(backup_prefix(request.backup) + MANIFEST))
+                manifest = Manifest.parse(bucket.get(backup_prefix(request.backup) + MANIFEST), physical=True)
                 result = check_objects(bucket, backup_prefix(request.backup), manifest, request.parallel)
         finally:
             bucket.close()

@@ -420,7 +420,7 @@ def test_init_db_loads_a_tiphys_backup_into_a_new_cluster(
 
 
 def test_unsupported_init_db_makes_the_cluster_invalid(kube: Kube, settings: Settings, source: str) -> None:
-    new_cluster(kube, "cloned", initDB={"clone": {"donorUrl": "root@src", "secretKeyRef": {"name": "src-root"}}})
+    new_cluster(kube, "cloned", initDB={"clone": {"donorUrl": "root@src"}})
 
     def status() -> str:
         found = kube.get("innodbclusters", "cloned").get("status") or {}
@@ -430,7 +430,7 @@ def test_unsupported_init_db_makes_the_cluster_invalid(kube: Kube, settings: Set
 
     def has_event() -> bool:  # the status is written before the event
         return any(
-            event["involvedObject"]["name"] == "cloned" and "spec.initDB: found clone" in event["message"]
+            event["involvedObject"]["name"] == "cloned" and "spec.initDB.clone.secretKeyRef" in event["message"]
             for event in kube.all("events")
         )
 

@@ -49,6 +49,10 @@ def test_cluster_is_deployed_only_with_create() -> None:
     steps = next(each for each in built()["spec"]["templates"] if each["name"] == "restore")["steps"]
     assert [(step["template"], step.get("when")) for group in steps for step in group] == [
         ("find-backup", "{{workflow.parameters.create}} == true"),
+        (
+            "clone-backup",
+            "{{workflow.parameters.create}} == true && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'",
+        ),
         ("create-copy", "{{workflow.parameters.create}} == true && '{{workflow.parameters.like}}' != ''"),
         ("deploy-cluster", "{{workflow.parameters.create}} == true"),
         ("restore-backup", None),
@@ -59,7 +63,7 @@ def test_new_cluster_gets_version_and_settings_from_find_backup() -> None:
     steps = next(each for each in built()["spec"]["templates"] if each["name"] == "restore")["steps"]
     finding, deploying = (
         {given["name"]: given["value"] for given in group[0]["arguments"]["parameters"]}
-        for group in (steps[0], steps[2])
+        for group in (steps[0], steps[3])
     )
     assert finding["version"] == "{{workflow.parameters.version}}"
     assert deploying["version"] == "{{steps.find-backup.outputs.parameters.version}}"

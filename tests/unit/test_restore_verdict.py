@@ -23,7 +23,7 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
 
     resolved = SimpleNamespace(source=None, name="b", ours=False, schemas=[], tables=[], left_out="")
     for name, value in {
-        "client.connect": SimpleNamespace(cluster=lambda name: {}),
+        "client.connect": SimpleNamespace(cluster=lambda name: {}, find=lambda resource, name: None),
         "Bucket.from_environment": None,
         "request.resolve": resolved,
         "root_credentials": None,

@@ -10,6 +10,7 @@ from tiphys.install import (
     argo_config,
     check_alerts,
     check_argo,
+    check_backup_key,
     check_cluster,
     check_controllers,
     check_events,
@@ -71,3 +72,4 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     yield from check_overlays.check(kube, objects)
     yield from check_images.check(kube, objects)
     yield check_s3.check(kube, s3)
+    yield from check_backup_key.check(kube)

@@ -9,6 +9,7 @@ from typing import Any
 
 from steps.dumps.catalog import Backup, Catalog, UnfinishedBackup, Verification
 from steps.dumps.manifest import Manifest
+from steps.physical.stored import Recording
 from steps.prune_backups.retention import Candidate, Decision, decide
 from steps.prune_backups.step import read_rules
 from tiphys.runs.api import Object
@@ -32,7 +33,13 @@ def decisions(
         rules = read_rules(by_name.get(cluster) if backup_namespace == namespace else None, {})
         candidates = [
             Candidate(
-                item.name, item.begin, item.verdict, item.name in read, item.selection, item.verification_unreadable
+                item.name,
+                item.begin,
+                item.verdict,
+                item.name in read,
+                item.selection,
+                item.verification_unreadable,
+                item.physical,
             )
             for item in catalog.of(cluster, backup_namespace)
         ]
@@ -47,7 +54,7 @@ def backup_rows(catalog: Catalog, backups: Sequence[Backup], retention: Mapping[
             "age": age(backup.begin, catalog.at),
             "size": size(backup.size).replace(" ", ""),
             "rows": "?" if backup.rows is None else number(backup.rows),
-            "made by": backup.method + ("+key" if backup.encryption else ""),
+            "made by": backup.method + ("+key" if backup.encryption and not backup.physical else ""),
             "verified rto": _short_verification(backup.verification, catalog.at),
             "kept as": _short_reason(retention[backup.name]),
         }
@@ -115,6 +122,7 @@ def values_of(one: Backup, decision: Decision) -> dict[str, Any]:
         "encryption": dict(one.encryption) if one.encryption else None,
         "serverVersion": one.server_version,
         "gtidExecuted": one.gtid_executed,
+        **({"gtidAfter": one.gtid_after} if one.physical else {}),
         "verification": verification
         and {
             "verdict": verification.verdict,
@@ -149,6 +157,13 @@ def page(one: Backup, manifest: Manifest, decision: Decision, at: datetime, buck
         "location": f"s3://{bucket}/{'' if one.unprefixed else prefix}backups/{one.name}/",
         "gtids": one.gtid_executed[:200] or "none",
     }
+    if manifest.physical:
+        recording = Recording.of(manifest)
+        needs = ("version_compile_os", "version_compile_machine", "collation_server")
+        facts["gtids after"] = one.gtid_after[:200]
+        facts["unpacked"] = f"about {size(recording.disk_bytes)}"
+        facts["needs"] = ", ".join(recording.settings.get(name, "?") for name in needs)
+        facts["needs"] += ", a keyring" if recording.encrypted_tablespaces else ""
     if manifest.keyless:
         facts["no key"] = f"{', '.join(manifest.keyless[:5])}: restore with invisible-key=true"
     width = max(map(len, facts))

@@ -9,7 +9,7 @@ data:
   backup: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "parallel", "default": "4", "kind": "integer", "minimum": 1, "maximum": 32}
-    {"name": "method", "default": "tiphys", "enum": ["tiphys", "operator"], "kind": "enum"}
+    {"name": "method", "default": "tiphys", "enum": ["tiphys", "operator", "physical"], "kind": "enum"}
     {"name": "server", "default": "", "kind": "text", "text": {"name": "a Kubernetes name", "alphabet": "a-z0-9.-", "max_length": 63, "first": "a-z0-9", "last": "a-z0-9", "form": "", "example": "orders-db-0"}}
     {"name": "rate-limit", "default": "0", "kind": "number", "minimum": 0}
     {"name": "lock-timeout", "default": "30", "kind": "integer", "minimum": 0, "maximum": 3600}

@@ -10,6 +10,8 @@ metadata:
 
       MySQL Shell and Oracle's operator can also load the backup. The output `backup` is its name. A failed run leaves no
       backup.
+
+      With `method=physical`, the backup is an encrypted copy of the InnoDB files, which restores much faster than a dump.
     workflows.argoproj.io/description: Backs up a cluster to S3.
     workflows.argoproj.io/title: Backup
   labels:
@@ -30,10 +32,11 @@ spec:
         description: Number of connections that read rows.
         value: "4"
       - name: method
-        description: Backup method. With tiphys, this step writes the dump. With operator, Oracle's operator writes it from a MySQLBackup, and this step reads it back to verify it.
+        description: Backup method. With tiphys, this step writes the dump. With operator, Oracle's operator writes it from a MySQLBackup, and this step reads it back to verify it. With physical, this step stores an encrypted copy of the InnoDB files, which restores much faster, but only whole and into the same MySQL series.
         enum:
           - tiphys
           - operator
+          - physical
         value: tiphys
       - name: server
         description: 'Server to read from: a pod name, primary or secondary. The default is the secondary with the least lag, or the primary if there is no secondary.'
@@ -56,10 +59,6 @@ spec:
   artifactGC:
     strategy: Never
   entrypoint: backup
-  hooks:
-    notify:
-      expression: workflow.status == 'Failed' || workflow.status == 'Error'
-      template: tiphys-notify-hook
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -122,6 +121,7 @@ spec:
           - key: cluster
             value: '{{workflow.parameters.cluster}}'
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''bytes''] ?? '''') != '''' && (workflow.outputs?.parameters?.[''seconds''] ?? '''') != '''' && workflow.parameters.include == '''' && workflow.parameters.exclude == ''''}}'
+  onExit: afterwards
   podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
   securityContext:
     runAsGroup: 65532
@@ -319,7 +319,7 @@ spec:
               default: ''
               path: /tmp/outputs/backup
           - name: rows
-            description: Number of rows.
+            description: Number of rows, or 0 for a physical backup.
             globalName: rows
             valueFrom:
               default: ''
@@ -351,19 +351,84 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
-    - name: tiphys-notify-hook
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: release-donor
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - release-donor
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.2.0
+        resources:
+          limits:
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+      outputs:
+        parameters:
+          - name: ended
+            description: Number of sessions that were ended.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/ended
       retryStrategy:
         backoff:
-          duration: "1s"
+          duration: "2s"
+          factor: "2"
           maxDuration: "87600h"
-        limit: "0"
-        retryPolicy: OnTransientError
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      timeout: "5m"
+    - name: afterwards
       steps:
+        - - name: release-donor
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+            template: release-donor
+            when: '{{workflow.status}} != Succeeded && {{=lower(trim(workflow.parameters.method)) == ''physical''}}'
         - - name: tiphys-notify
             continueOn:
               error: true
               failed: true
             template: tiphys-notify
+            when: '{{workflow.status}} != Succeeded'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -553,7 +553,7 @@ spec:
               default: ''
               path: /tmp/outputs/backup
           - name: rows
-            description: Number of rows.
+            description: Number of rows, or 0 for a physical backup.
             globalName: rows
             valueFrom:
               default: ''

@@ -54,7 +54,7 @@ def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Resto
     Raises:
         DamagedArchive: A piece is missing or damaged.
     """
-    dump = dump or read_plan(S3Source(plan.archive.bucket, backup_prefix(plan.backup.name)))
+    dump = dump or plan.baseline or read_plan(S3Source(plan.archive.bucket, backup_prefix(plan.backup.name)))
     dump = narrowed(dump, plan.only)
     try:
         return _analyze(plan, keyring, copy, dump, plan.gtids | plan.skipped)

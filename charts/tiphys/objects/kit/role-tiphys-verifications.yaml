@@ -24,6 +24,7 @@ rules:
     verbs:
       - get
       - create
+      - patch
       - delete
   - apiGroups:
       - ''

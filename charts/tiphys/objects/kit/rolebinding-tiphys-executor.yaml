@@ -12,6 +12,9 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
 subjects:
   - kind: ServiceAccount
+    name: tiphys-clones
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-alerts
     namespace: '@NAMESPACE@'
   - kind: ServiceAccount

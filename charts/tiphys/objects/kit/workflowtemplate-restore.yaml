@@ -15,6 +15,8 @@ metadata:
       With `create`, set `like=backup` to give the new cluster the storage, resources, settings, TLS, placement and service
       account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
 
+      A physical backup is restored only as a whole, with `create`. The new cluster's first server clones it.
+
       With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster's binlog archive on top of the backup.
 
       It can also read dumps from MySQL Shell and from Oracle's operator (MySQLBackup) in a folder under `backups/`.
@@ -424,6 +426,11 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/not-copied
+          - name: kind
+            description: 'Kind of the backup: dump or physical.'
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/kind
       retryStrategy:
         backoff:
           duration: "2s"
@@ -432,6 +439,188 @@ spec:
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
         retryPolicy: Always
+      timeout: "87600h"
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: clone-backup
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--cluster={{inputs.parameters.cluster}}"
+          - "--backup={{inputs.parameters.backup}}"
+          - "--like={{inputs.parameters.like}}"
+          - "--servers={{inputs.parameters.servers}}"
+          - "--routers={{inputs.parameters.routers}}"
+          - "--storage={{inputs.parameters.storage}}"
+          - "--version={{inputs.parameters.version}}"
+          - "--mycnf={{inputs.parameters.mycnf}}"
+          - "--environment={{inputs.parameters.environment}}"
+          - "--drills={{inputs.parameters.drills}}"
+          - "--namespace={{workflow.namespace}}"
+        command:
+          - step
+          - clone-backup
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.2.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+          - name: S3_BUCKET
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: bucket
+          - name: S3_ENDPOINT
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: endpoint
+                optional: true
+          - name: S3_REGION
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: region
+                optional: true
+          - name: AWS_ACCESS_KEY_ID
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: accessKey
+                optional: true
+          - name: AWS_SECRET_ACCESS_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: secretKey
+                optional: true
+          - name: AWS_SESSION_TOKEN
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: sessionToken
+                optional: true
+          - name: S3_PROFILE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: profile
+                optional: true
+          - name: S3_CREDENTIALS
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: credentials
+                optional: true
+          - name: S3_CA_BUNDLE
+            valueFrom:
+              secretKeyRef:
+                name: '@S3_SECRET@'
+                key: caBundle
+                optional: true
+          - name: S3_PATH_STYLE
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-path-style
+                optional: true
+          - name: S3_SERVER_SIDE_ENCRYPTION
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-server-side-encryption
+                optional: true
+          - name: S3_KMS_KEY_ID
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-kms-key-id
+                optional: true
+          - name: S3_STORAGE_CLASS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-storage-class
+                optional: true
+          - name: S3_CHECKSUM
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-checksum
+                optional: true
+          - name: S3_TIMEOUT_SECONDS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-timeout-seconds
+                optional: true
+          - name: S3_PREFIX
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: s3-prefix
+                optional: true
+          - name: TIPHYS_BACKUP_KEY
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: key
+                optional: true
+          - name: TIPHYS_BACKUP_KEYS_PREVIOUS
+            valueFrom:
+              secretKeyRef:
+                name: '@BACKUP_KEY_SECRET@'
+                key: previous
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            memory: "2Gi"
+          requests:
+            cpu: "250m"
+            memory: "320Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: like
+          - name: servers
+          - name: routers
+          - name: storage
+          - name: version
+          - name: mycnf
+          - name: environment
+          - name: drills
+      retryStrategy:
+        backoff:
+          duration: "2s"
+          factor: "2"
+          maxDuration: "87600h"
+        expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
+        limit: "3"
+        retryPolicy: Always
+      serviceAccountName: tiphys-clones
       timeout: "87600h"
     - metadata:
         annotations:
@@ -1108,6 +1297,31 @@ spec:
                   value: '{{workflow.parameters.storage}}'
             template: find-backup
             when: '{{workflow.parameters.create}} == true'
+        - - name: clone-backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: backup
+                  value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: version
+                  value: '{{workflow.parameters.version}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
+                - name: environment
+                  value: '{{workflow.parameters.environment}}'
+                - name: drills
+                  value: '{{workflow.parameters.drills}}'
+            template: clone-backup
+            when: '{{workflow.parameters.create}} == true && ''{{steps.find-backup.outputs.parameters.kind}}'' == ''physical'''
         - - name: create-copy
             arguments:
               parameters:

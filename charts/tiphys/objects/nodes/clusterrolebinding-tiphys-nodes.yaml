@@ -12,5 +12,8 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
 subjects:
   - kind: ServiceAccount
+    name: tiphys-clones
+    namespace: '@NAMESPACE@'
+  - kind: ServiceAccount
     name: tiphys-runbooks
     namespace: '@NAMESPACE@'

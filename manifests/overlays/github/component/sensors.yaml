@@ -17,7 +17,7 @@ spec:
           local rules = {
             {name="cluster", kind="text", required=true, alphabet="a-z0-9%-", first="a-z", last="a-z0-9", longest=28, pattern="at most 28 characters (lowercase letters, digits and '-'), for example orders-db"},
             {name="parallel", kind="integer", least=1, most=32},
-            {name="method", kind="enum", allowed={"tiphys", "operator"}},
+            {name="method", kind="enum", allowed={"tiphys", "operator", "physical"}},
             {name="server", kind="text", may_be_empty=true, alphabet="a-z0-9%.%-", first="a-z0-9", last="a-z0-9", longest=63, pattern="at most 63 characters (lowercase letters, digits and '.' '-'), for example orders-db-0"},
             {name="rate-limit", kind="number", least=0},
             {name="lock-timeout", kind="integer", least=0, most=3600},
