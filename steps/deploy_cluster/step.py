@@ -94,14 +94,14 @@ class DeployClusterOutputs:
     type=click.Choice(["on", "off", KEEP]),
     default=KEEP,
     help="Whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing "
-    "cluster is not changed, and a new one is set to off.",
+    "cluster keeps its setting, and a new cluster has no scheduled backups.",
 )
 @option(
     "--binlogs",
     type=click.Choice(["on", "off", KEEP]),
     default=KEEP,
-    help="Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster is not "
-    "changed, and a new one is set to off.",
+    help="Whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps "
+    "its setting, and a new cluster does not archive.",
 )
 @option(
     "--timeout-seconds",

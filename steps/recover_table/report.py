@@ -26,7 +26,7 @@ def describe_plan(request: Request, load: RestorePlan, transactions: int, live: 
     lines = [
         f"recover {join_names(list(map(str, request.tables)))} as of {request.point}",
         f"load {_count(len(load.tables), 'table')} with {_count(rows, 'row')} from {request.backup}",
-        f"on a scratch server, replay their changes from {_count(transactions, 'transaction')}",
+        f"on a scratch server, read {_count(transactions, 'transaction')} and replay the changes to these tables",
     ]
     if request.needed:
         lines.append(f"the replay also needs {join_names(list(map(str, request.needed)))}")

@@ -119,14 +119,14 @@ spec:
           - keep
         value: keep
       - name: backups
-        description: 'New cluster: whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing cluster is not changed, and a new one is set to off.'
+        description: 'New cluster: whether backups of this cluster are created, verified and pruned on schedule. With keep, an existing cluster keeps its setting, and a new cluster has no scheduled backups.'
         enum:
           - "on"
           - "off"
           - keep
         value: keep
       - name: binlogs
-        description: 'New cluster: whether every transaction is archived for point-in-time recovery. With keep, an existing cluster is not changed, and a new one is set to off.'
+        description: 'New cluster: whether every transaction is archived for point-in-time recovery. With keep, an existing cluster keeps its setting, and a new cluster does not archive.'
         enum:
           - "on"
           - "off"
