@@ -1,7 +1,7 @@
 """The calendar EventSource, which triggers the weekly game day.
 
-While it is installed, the CronWorkflow `weekly-game-day` starts nothing. The game day's trigger (this calendar, a
-webhook, a release) can then be changed in the Sensor.
+While this EventSource is installed, the CronWorkflow `weekly-game-day` starts nothing. The game day's trigger (this
+calendar, a webhook, a release) can then be changed in the Sensor.
 """
 
 from __future__ import annotations

@@ -20,7 +20,10 @@ ENDPOINT = "/github"
 OWNER, REPOSITORY = "your-organization", "your-repository"
 """Placeholders that an installation replaces with its own repository."""
 SECRET = {"name": "tiphys-github", "key": "secret"}
-"""The webhook signing secret. The pod cannot start without it. If none is set, Argo Events skips signature checks."""
+"""Secret and key of the webhook's signing secret. The pod cannot start if that Secret is missing.
+
+Argo Events would skip signature checks if the EventSource named no secret.
+"""
 LARGEST_BODY = 128 * 1024
 """Maximum request size in bytes. GitHub allows 64 KiB of parameters, and adds repository and sender data."""
 

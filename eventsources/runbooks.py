@@ -15,7 +15,10 @@ LARGEST_BODY = 64 * 1024
 ALERTS = "alertmanager"
 """Name of the endpoint for Alertmanager and Grafana. The Sensor `alerts` handles its events."""
 LARGEST_ALERTS = 2 * 1024 * 1024
-"""Maximum size of a group of alerts in bytes. The event bus must accept a third more, because events are in base64."""
+"""Maximum size of a request to the alerts endpoint, in bytes.
+
+The event bus must accept messages that are a third larger, because events are base64-encoded.
+"""
 TOKEN = {"name": "tiphys-webhook", "key": "token"}
 """Secret and key of the bearer token that callers must send."""
 
@@ -29,7 +32,7 @@ TLS = {
 
 def build() -> dict[str, Any]:
     source = event_source(triggerable())
-    # The metadata makes the local gateway answer 200 to resolved alerts, as Argo Events does.
+    # `may-be-ignored` makes the local gateway answer 200 to resolved alerts, as Argo Events does.
     extra = {"maxPayloadSize": LARGEST_ALERTS, "metadata": {"may-be-ignored": "true"}}
     source["spec"]["webhook"][ALERTS] = _endpoint(ALERTS) | extra
     return source

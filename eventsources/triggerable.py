@@ -33,7 +33,10 @@ BRAKES = frozenset({"abort-no-quorum-seconds", "abort-no-primary-seconds", "abor
 """Parameters that set the thresholds for aborting a drill. Only a manual run may change them."""
 
 APPLICATION = frozenset({"app-url", "app-verify-tls"})
-"""Parameters for a drill's HTTP requests. A caller could use them to access any address reachable from step pods."""
+"""Parameters for the HTTP requests that a drill sends to the application.
+
+A caller could use them to access any address that step pods can reach.
+"""
 
 LOSSES = frozenset({"delete-emptydir-data", "force", "empty-dir", "unmanaged"})
 """Parameters that allow data or pods to be lost in a node drain."""
@@ -47,7 +50,7 @@ WITHHELD: dict[str, frozenset[str]] = {
     "deploy-cluster": frozenset({"mycnf", "environment", "drills", "backups", "binlogs"}),
     # Stopping a whole cluster is allowed only in a manually submitted run.
     "failover-drill": BRAKES | APPLICATION | {"allow-outage"},
-    # Game days have the same restriction as single drills. NARROWED restricts the entries of the drill list.
+    # As in a single drill, only a manual run may stop a whole cluster. `NARROWED` restricts the list of drills.
     "game-day": frozenset({"allow-outage"}),
     # The operator's namespace is a property of the installation.
     "incident-report": frozenset({"operator-namespace"}),
@@ -63,7 +66,7 @@ WITHHELD: dict[str, frozenset[str]] = {
     # The `like` parameter starts pods with another cluster's service account and Secrets.
     # The other parameters are restricted for the same reasons as in deploy-cluster.
     "restore": frozenset({"replace", "like", "mycnf", "environment", "drills", "backups", "binlogs"}),
-    # allow-outage overrides a safety check.
+    # `allow-outage` overrides a safety check.
     "scale-cluster": frozenset({"allow-outage"}),
     "rolling-restart": APPLICATION | {"allow-outage"},
     # `settings` accepts any server option, like `mycnf`. A caller can only reapply the cluster's own configuration.
@@ -78,9 +81,10 @@ WITHHELD: dict[str, frozenset[str]] = {
 """Parameters that only manual runs may set, by template. Webhook runs use their defaults."""
 
 NARROWED: dict[str, dict[str, Text]] = {
-    # Parameters in the drill list could otherwise choose the node, or allow data loss or an outage.
+    # Allow only drill names. A drill's parameters could choose the node, or allow data loss or an outage.
     "game-day": {"drills": NAMES_ONLY},
-    # A dump's SQL runs as root, and an s3://BUCKET/ URL can point to any bucket, so the token would grant root access.
+    # Allow only a backup name. An s3:// URL can point to any bucket, and a dump's SQL runs as root, so a URL would give
+    # root access to every caller that has the webhook token.
     "restore": {"backup": Text("a backup name", OBJECT_NAME.alphabet, 63, OBJECT_NAME.first, OBJECT_NAME.last)},
 }
 """Parameters that accept fewer values from a webhook than in a manual run, by template."""

@@ -1,7 +1,7 @@
 """The resource EventSource, which publishes every change of a MySQL server's pod.
 
-Pods do not carry their cluster's opt-in label, and Argo Events cannot compare the old and the new object here. The
-Sensor `alerts` therefore selects the failures, and the step `dispatch-failure` checks the opt-in.
+Pods do not carry their cluster's opt-in label `tiphys.dev/incidents`, and an EventSource filter cannot compare the old
+and the new pod. The Sensor `alerts` therefore selects the failures, and the step `dispatch-failure` checks the label.
 """
 
 from __future__ import annotations

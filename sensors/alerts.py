@@ -19,7 +19,10 @@ from steps.schedules.start_for_clusters import TEMPLATE_LABEL
 from workflows.security import events_pod
 
 FILTER = "reason = event.problem\nreturn event.body ~= nil\n"
-"""Accepts an event for which the transform has set the run's parameters. The local gateway returns `reason`."""
+"""Lua filter that accepts an event if the transform script has stored the run's parameters in `body`.
+
+If the filter rejects the event, the local gateway returns `reason` to the caller.
+"""
 
 
 def build() -> dict[str, Any]:

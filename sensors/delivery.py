@@ -1,8 +1,8 @@
 """Retries, rate limits and dead letters for Sensor triggers.
 
-Argo Events retries on every API error, even if a run of that name already exists. It then calls the dead-letter
-trigger, which has no access to the error. The dead letter therefore records only the request, and the `reap` step later
-checks whether the run exists.
+Argo Events retries the creation of a run after every API error, even if a run of that name already exists. After the
+last retry it calls the dead-letter trigger, which has no access to the error. The dead letter therefore records only
+the request, and the `reap` step later checks whether the run exists.
 """
 
 from __future__ import annotations

@@ -28,7 +28,9 @@ def normalizing(parameters: Iterable[Parameter]) -> str:
 
 
 def naming(prefix: str, parameters: Iterable[Parameter] = ()) -> str:
-    """Return a ``transform`` script that sets `run` to the run name for the Idempotency-Key, or to "" without a key.
+    """Return a ``transform`` script that sets `event.run` to a run name made from the Idempotency-Key header.
+
+    If the request has no such header, `event.run` is an empty string.
 
     A transform also makes Argo parse and re-serialize the event. Without that, the filter would read the last of two
     duplicate keys and the trigger the first, so a value could bypass the filter. A null would also arrive as the string

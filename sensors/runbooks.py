@@ -1,8 +1,8 @@
 """The webhook Sensor, which creates a Workflow for each valid request.
 
 An ``Idempotency-Key`` header becomes part of the run's name, so a second event with the same key is rejected. Without a
-key, the API server generates the name. Target parameters have no default or fallback, so an event that omits one starts
-nothing.
+key, the API server generates the name. The parameters that name a run's target (`cluster`, `namespace`, `backup`) have
+no default or fallback, so an event that omits one starts nothing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The ConfigMap against which the step `dispatch-alerts` validates the mapping from alerts to runbooks."""
+"""The ConfigMap that lists the runbooks and parameters that alerts may use.
+
+The step `dispatch-alerts` validates the user's mapping from alerts to runbooks against this list.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,10 @@ from steps.alerts.incidents import REPORT
 from steps.alerts.rules import RULES, encode
 
 NOT_MAPPABLE = frozenset({REPORT, "rebuild-member"})
-"""The report needs no mapping, and a member is never rebuilt automatically."""
+"""Runbooks to which an alert cannot be mapped.
+
+An alert starts incident-report by default, and a member is never rebuilt automatically.
+"""
 
 
 def build() -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The WorkflowTemplate that a failed server starts. It has no mutex, so a storm of alerts cannot delay it."""
+"""The WorkflowTemplate that runs when a MySQL server fails. It has no mutex, so a storm of alerts cannot delay it."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ _STARTED_BY = {
     "start-for-clusters": "{{workflow.parameters.template}}",
     "start-game-days": "game-day",
 }
-"""The `runbook` label of each schedule's template."""
+"""Value of the `runbook` label for each template that a schedule runs."""
 
 _FAULTS = {"failover-drill": "{{workflow.parameters.fault}}", "node-drain-drill": "drain-node"}
 _LABELS = {
@@ -69,7 +69,7 @@ class Metric:
         fixed: Labels with constant values.
         counts: True for a counter, False for a gauge that holds the latest run's value.
         per_cluster: Whether the metric has the cluster label. If not, it covers the whole namespace.
-        key: Key in an entry of the output `cluster-metrics` from which the hourly check takes the value.
+        key: Key that holds the value in each entry of the output `cluster-metrics`. The hourly check uses it.
     """
 
     name: str
@@ -243,7 +243,8 @@ METRICS = (
     _cluster_gauge(
         "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
     ),
-    # check-cluster emits its end, so that it never sets a time before that of an hourly check which overlapped it.
+    # check-cluster emits its end time. Its start time could precede that of an overlapping hourly check, and the
+    # cluster would then look deleted.
     Metric(
         "tiphys_cluster_seen_timestamp_seconds",
         "Time at which a check last found the cluster or its declaration, as a Unix timestamp.",
@@ -260,7 +261,7 @@ METRICS = (
         (HOURLY_CHECK,),
         per_cluster=False,
     ),
-    # An archiver's run never ends, so schedule-binlogs emits its metrics.
+    # A binlog archiver's run never ends, so schedule-binlogs emits the metrics about the archives.
     *(
         _result_gauge(f"tiphys_binlog_{name}", meaning, result, BINLOG_SCHEDULE, per_cluster=False)
         for name, result, meaning in (
@@ -290,19 +291,22 @@ def of(runbook: str) -> list[Counter | Gauge]:
 
 
 def of_schedule(name: str) -> list[Counter | Gauge]:
-    """Return the namespace-wide metrics of a schedule. The hourly check has its own in its exit handler."""
+    """Return the namespace-wide metrics of a schedule's template. For the hourly check, use `of_hourly_check`."""
     return [_to_hera(each, name) for each in METRICS if name in each.runbooks and name != HOURLY_CHECK]
 
 
 def of_checked_cluster() -> list[Gauge]:
-    """Return the gauges of the template that the hourly check runs for each cluster. Its inputs hold the values."""
+    """Return the gauges of the template that the hourly check runs once per cluster.
+
+    The gauges take their values from the template's input parameters.
+    """
     known = {**_LABELS, "cluster": "{{inputs.parameters.cluster}}"}
     return [
         Gauge(
             name=each.name,
             help=each.emitted_help,
             labels=[MetricLabel(key=key, value={**known, **each.fixed}[key]) for key in each.all_labels],
-            # The values that check-cluster also has as outputs are known only if the cluster was examined.
+            # Emit the health gauges (see `_health_gauge`) only if the cluster could be checked.
             when="{{inputs.parameters.checked}} == 1" if each.value == output(each.key) else None,
             realtime=False,
             value=f"{{{{inputs.parameters.{each.key}}}}}",
@@ -313,7 +317,7 @@ def of_checked_cluster() -> list[Gauge]:
 
 
 def of_hourly_check() -> list[Counter | Gauge]:
-    """Return the metrics of the hourly check's exit handler, which Argo emits after those of every cluster."""
+    """Return the metrics of the hourly check's exit handler. Argo emits them after the gauges of all clusters."""
     return [_to_hera(each, HOURLY_CHECK) for each in METRICS if each.runbooks == (HOURLY_CHECK,)]
 
 

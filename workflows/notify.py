@@ -1,8 +1,8 @@
 """Adds the `notify` step to a WorkflowTemplate, so that a failed run reports itself.
 
 Argo starts an exit handler only after all lifecycle hooks have finished (`operate` in workflow/controller/operator.go).
-A hook would therefore delay an undo. A template without an exit handler gets a hook, and a template with one gets the
-step at the end of that handler.
+A hook would therefore delay an exit handler that undoes the run's changes. If a template has an exit handler, the step
+is added at the end of that handler. Otherwise the step is added as a hook.
 """
 
 from __future__ import annotations
@@ -43,19 +43,19 @@ _IS_AUTOMATIC_REPORT = (
 
 
 def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Container]) -> None:
-    """Make the WorkflowTemplate `name` report its failures and approval forms.
+    """Make the WorkflowTemplate `name` send a notification when a run fails or waits for approval.
 
     Args:
         container: :func:`workflows.pack.container`. It is a parameter because that module imports this one.
     """
-    # Hera adds the container to the template itself if the template is built inside its `with` block.
+    # Drop an existing notify container. Hera adds one automatically if it is built inside the template's `with` block.
     templates = [template for template in spec.templates or [] if template.name != NOTIFY]
     if name == TEST_TEMPLATE or not templates:
         return
     forms = {template.name for template in templates if template.suspend and template.outputs}
     for template in templates:
         for group in template.steps or []:
-            # A step with a condition may be skipped, and the run then succeeds without waiting.
+            # Skip approval steps that have a `when` condition, because the run may succeed without waiting for them.
             if any(step.template in forms and not step.when for step in group.root):
                 group.root.append(_step())
     handler = next((template for template in templates if template.name == spec.on_exit), None)
@@ -65,7 +65,8 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
         templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_call(handler, spec), _step(AFTER_FAILURE)])]))
         spec.on_exit = HOOK
     else:
-        # Argo copies an error in the hook's own template to the run, but not an error in one of its steps.
+        # Wrap the container in a steps template. Argo propagates an error of the hook's own template to the run, but
+        # not an error of one of its steps.
         templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_step()])]))
         expression = f"{HAS_FAILED} || ({_IS_AUTOMATIC_REPORT})" if name == INCIDENT_TEMPLATE else HAS_FAILED
         spec.hooks = {**(spec.hooks or {}), "notify": LifecycleHook(template=HOOK, expression=expression)}
@@ -85,7 +86,7 @@ def _call(handler: Template, spec: WorkflowSpec) -> WorkflowStep:
 
 
 def _container(templates: list[Template], container: Callable[..., Container]) -> Template:
-    """Return the step's template. It uses the runbook's own step image, which may be in a private registry."""
+    """Return the `notify` container template. It uses the runbook's step image, which may be in a private registry."""
     images = [
         template.container.image
         for template in templates

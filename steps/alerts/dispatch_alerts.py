@@ -33,7 +33,10 @@ from steps.schedules.start_for_clusters import TEMPLATE_LABEL
 NAME = "dispatch-alerts"
 TRIGGER = "alertmanager"
 CLOCK_SKEW = timedelta(minutes=10)
-"""An alert that starts further in the future is ignored, because it would hide the incidents until then."""
+"""Maximum time by which an alert's `startsAt` may be in the future.
+
+An alert with a later start is ignored, because it would suppress the reports of all incidents until that time.
+"""
 
 
 @dataclass(frozen=True)
@@ -77,7 +80,10 @@ def dispatch_alerts(namespace: str, workflow: str, alerts: str, omitted: int = 0
 
 
 def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> bool:
-    """Dispatch the alerts of the runs that wait for the mutex, then delete the runs. Return whether there were any."""
+    """Dispatch the alerts of other runs that are waiting for the mutex, and delete those runs.
+
+    Return whether there were any such runs.
+    """
     alerts, runs = list[Alert](), list[Object]()
     for run in kube.all("workflows", f"{TEMPLATE_LABEL}={NAME}"):
         if name_of(run) != workflow and has_not_started(run) and not run["metadata"].get("deletionTimestamp"):
@@ -113,7 +119,7 @@ def _dispatch(kube: Kube, alerts: Sequence[Alert], progress: _Progress) -> None:
     for why, group in ignored.items():
         progress.ignored += sum(alert.count for alert in group)
         log("alerts-ignored", why=why, alerts=describe(group))
-    # Reports go first, because another runbook may destroy the evidence.
+    # Start incident reports first, because another runbook may destroy the evidence.
     for (name, action), group in sorted(groups.items(), key=lambda item: item[0][1].runbook != REPORT):
         if not _start(kube, clusters[name], action, group, settings.quiet, progress) and action.runbook != REPORT:
             _start(kube, clusters[name], Action(REPORT), group, settings.quiet, progress)
@@ -132,7 +138,10 @@ def _why_ignored(alert: Alert, cluster: Object | None, namespace: str) -> str:
 def _start(
     kube: Kube, cluster: Object, action: Action, alerts: Sequence[Alert], quiet: timedelta, progress: _Progress
 ) -> bool:
-    """Start an action if an alert began after the latest incident. Return False after a permanent error."""
+    """Start the action's runbook if the newest alert began more than `quiet` after the last recorded incident.
+
+    Return False if a permanent error occurred.
+    """
     newest_first = sorted(alerts, key=lambda alert: alert.started.timestamp() if alert.started else 0, reverse=True)
     at = newest_first[0].started
     assert at is not None

@@ -27,12 +27,12 @@ CHANGES = {
     "evicted": "Pod {pod} was evicted",
     "node-lost": "Kubernetes lost contact with the node of pod {pod}",
 }
-"""The changes that sensors/failure.lua recognizes, and the start of the report's reason for each."""
+"""The pod changes that sensors/failure.lua recognizes. Each text begins the `reason` of the incident report."""
 
 TOGETHER = timedelta(seconds=60)
-"""Failures until this long after the start of a report belong to its incident."""
+"""A server that fails within this time after an incident report was started counts as part of the same incident."""
 STABLE = timedelta(seconds=60)
-"""A server that had been ready for this long has recovered, so its next failure is a new incident."""
+"""Time for which a server must be ready to count as recovered. Its next failure is then a new incident."""
 
 TIMESTAMP = Text("a timestamp", "0-9TZ:.+-", 40, example="2026-12-18T10:00:00Z")
 

@@ -28,14 +28,17 @@ MAX_RECORDS = 2000
 """Maximum number of keys in the ConfigMap. Each takes about 200 bytes."""
 
 QUIET = timedelta(minutes=30)
-"""Default length of an incident. The usual alerts about pods fire only 15 minutes after a failure."""
+"""Default time after an incident during which new events count as the same incident.
+
+It allows for the usual alerts about pods, which do not fire until 15 minutes after a failure.
+"""
 
 _NEVER = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 @dataclass(frozen=True)
 class Incident:
-    """The latest run for a cluster and action.
+    """The record of the latest run that an event started for one cluster, runbook and set of parameters.
 
     Attributes:
         run: Name of the Workflow, or an empty string if there has been none.
@@ -63,7 +66,7 @@ class Incident:
 
 @dataclass(frozen=True)
 class Request:
-    """A run that an event asks for.
+    """A request to start a runbook because of an alert, a failed server or a new primary.
 
     Attributes:
         trigger: Value of the run's label tiphys.dev/trigger.
@@ -79,7 +82,7 @@ class Request:
 
     @property
     def key(self) -> str:
-        """Key of the record. All reports about a cluster share one, whatever their trigger."""
+        """Key in the ConfigMap tiphys-incidents. All reports about a cluster share one key, whatever their trigger."""
         if self.runbook == REPORT:
             return name_of(self.cluster)
         return f"{name_of(self.cluster)}_{self.runbook}_{_digest(sorted(self.parameters.items()))}"
@@ -93,7 +96,7 @@ def start_once(kube: Kube, request: Request, is_new: Callable[[Incident], bool],
     """Start a run unless the event belongs to the recorded incident. Return the new run's name, or an empty string.
 
     Args:
-        is_new: Returns whether the event is separate from an incident.
+        is_new: Function that receives a recorded incident and returns whether the event is a separate incident.
         extend: Whether an event that belongs to the incident prolongs it.
 
     Raises:
@@ -145,7 +148,10 @@ def _workflow(template: Object, request: Request, predecessor: str) -> Object:
 
 
 def _save(kube: Kube, key: str, incident: Incident) -> None:
-    """Write a record unless a newer one exists. Remove the records of deleted clusters and those beyond the limit."""
+    """Write an incident to the ConfigMap, unless a newer one is already stored under `key`.
+
+    Also remove the records of deleted clusters, and the oldest records if there are more than `MAX_RECORDS`.
+    """
     config_map = kube.find("configmaps", INCIDENTS)
     if config_map is None:
         raise BadParameters(

@@ -37,7 +37,7 @@ class AlertSettings:
     Attributes:
         actions: The action for each alert name.
         quiet: Time after a run during which new alerts count as the same incident.
-        problems: Error messages by alert name. Those that concern all alerts have the key None.
+        problems: Error messages by alert name. Messages that concern all alerts have the key None.
     """
 
     actions: dict[str, Action] = field(default_factory=dict)

@@ -26,7 +26,9 @@ TRIGGER = "check"
 
 
 def notice_new_primary(kube: Kube, topology: Topology) -> str:
-    """Start a report if a cluster that has opted in has a new primary. Return the run's name, or an empty string.
+    """Start an incident report if the primary has changed and the cluster has the label `tiphys.dev/incidents: "on"`.
+
+    Return the name of the report's run, or an empty string if none was started.
 
     Errors are only logged, so that they do not hide the check's findings. The next check then tries again.
     """
@@ -67,7 +69,7 @@ def _report_change(kube: Kube, cluster: Object, primary: str) -> str:
         "reason": f"The primary changed from {previous} to {primary} after the check at {at:%Y-%m-%d %H:%M} UTC.",
         "since": f"{min(max(now - at, timedelta()) // timedelta(hours=1) + 1, 24)}h",
     }
-    # A report that an alert or the watch has started since the last check covers the change.
+    # Start no report if an alert or a pod failure has already started one since the last check.
     return start_once(kube, Request(cluster, TRIGGER, now, values), lambda incident: incident.run in ("", report))
 
 

@@ -19,7 +19,11 @@ RESTARTING_STEPS = frozenset(
         *("rebuild-member", "deploy-cluster", "create-copy", "restore"),
     }
 )
-"""Steps that stop servers. Some take no lock, and the others may have released it by the time an event is handled."""
+"""Steps that stop servers.
+
+The cluster lock is not enough to detect them. Some take no lock, and the others may have released it by the time an
+event is handled.
+"""
 
 ELECTING_STEPS = RESTARTING_STEPS | {"switch-primary", "set-topology", "topology-undo"}
 """Steps that can change the primary."""
@@ -34,7 +38,10 @@ def arguments_of(run: Object) -> dict[str, str]:
 
 
 def lock_holder(cluster: Object, runs: Sequence[Object], at: datetime) -> str:
-    """Return the run that has held a cluster's lock since before `at` and may stop servers, or an empty string."""
+    """Return the name of the run that has held the cluster's lock since before `at`.
+
+    Return an empty string if there is no such run, or if the run is a switch-primary, which stops no server.
+    """
     lock = cluster_lock.read_annotation(cluster)
     if lock is None or lock.fault == "switch-primary":
         return ""
@@ -66,7 +73,7 @@ def active_run(
             started, finished = (parse_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
             if finished is None and is_over(run):
                 finished = parse_time(run["status"].get("finishedAt") or "") or started
-            # The end has no margin, because a step that stops a server waits for it to return.
+            # `finished` needs no margin, because a step that stops a server waits until the server is back.
             if started and started - MARGIN <= end and (finished is None or start < finished):
                 return name_of(run)
     return ""

@@ -49,7 +49,10 @@ def parse_alerts(text: str) -> list[Alert]:
 
 
 def parse_time(text: str) -> datetime | None:
-    """Return an RFC 3339 time in UTC, or None if the text is not a time after 1970. Go's zero time is in year 1."""
+    """Parse an RFC 3339 time and convert it to UTC. Return None if the text is not a time after 1970.
+
+    This rejects an unset time, which Go writes as a date in year 1.
+    """
     try:
         time = datetime.fromisoformat(text)
         return time.replace(tzinfo=time.tzinfo or UTC).astimezone(UTC) if time.year > 1970 else None
@@ -58,7 +61,7 @@ def parse_time(text: str) -> datetime | None:
 
 
 def describe(alerts: Sequence[Alert]) -> str:
-    """Return a sentence that names some alerts. It contains nothing that Argo or Kubernetes would expand."""
+    """Return a sentence that names up to three of the alerts, without text that Argo or Kubernetes would expand."""
     names = list(dict.fromkeys(_plain(alert.name) or "without a name" for alert in alerts))
     total = sum(alert.count for alert in alerts)
     if total == 1:

@@ -1,4 +1,4 @@
-"""The runbooks, parameters and values that a mapping may use, which are the same as for webhook callers.
+"""The runbooks, parameters and values that an alert may be mapped to. Webhook callers have the same limits.
 
 Steps cannot import eventsources/triggerable.py, so `tiphys render` writes its rules to a ConfigMap.
 """

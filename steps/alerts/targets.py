@@ -1,4 +1,4 @@
-"""Finds the cluster of a pod or StatefulSet from its name, because the object itself may no longer exist."""
+"""Finds the cluster of a pod or StatefulSet by name alone, because the pod or StatefulSet may no longer exist."""
 
 from __future__ import annotations
 

@@ -13,7 +13,10 @@ from steps.health.backup_status import BackupStatus
 from steps.health.finding import CRITICAL, UNKNOWN, WARNING
 
 NO_BACKUP, BACKUP_UNKNOWN = 0, -1
-"""Values of `backup_timestamp` that are not times. Argo cannot remove a gauge, so an omitted value would persist."""
+"""Values of `backup_timestamp` if the cluster has no usable backup, and if its backups are unknown.
+
+The value cannot be omitted instead, because Argo cannot remove a gauge and would keep the previous value.
+"""
 
 
 @dataclass(frozen=True)
@@ -64,7 +67,7 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
         for one in examined
     ]
     entries += [ClusterMetrics(name, checked=0, **_backup_values(status)) for name, status in unchecked.items()]
-    # A warning in `missing` is about the ConfigMap, not about a cluster.
+    # Skip a warning in `missing`. It says that the ConfigMap tiphys-clusters is unreadable, and names no cluster.
     entries += [
         ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
         for name, finding in missing

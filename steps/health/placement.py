@@ -29,7 +29,7 @@ Operator 9.1.0-2.2.2 was observed to update them up to 1000 s late, because its 
 
 @dataclass(frozen=True)
 class Note:
-    """A lock held by a drill or runbook, and the state of its run.
+    """A lock that a drill or runbook holds, with the state of the workflow that took the lock.
 
     Attributes:
         where: Location of the lock: the cluster, a node or the drill journal.

@@ -15,11 +15,17 @@ from steps.incident_report.signs import Kind, Sign, within
 from steps.kube.pods import is_terminating, name_of, why_not_ready
 
 EPISODE_SECONDS = 120
-"""Signs this close together belong to one incident, unless the first server had rejoined in between."""
+"""Maximum time between two signs of failure that belong to one incident.
+
+If the server of the first sign rejoined the group in between, the second sign starts a new incident.
+"""
 MOST_PROOF = 8
 
 _EFFECTS = (Kind.EXPELLED, Kind.QUORUM_LOST, Kind.UNKNOWN)
-"""Signs that appear whenever the group loses a member. They are causes only if nothing else explains the loss."""
+"""Kinds of failure that are seen whenever the group loses a member.
+
+One of them is reported as the cause only if nothing else explains the loss.
+"""
 _REACTIONS = (Kind.POD_DELETED, Kind.EVICTED, Kind.SHUT_DOWN, Kind.PRIMARY_SWITCHED)
 """Actions that people and the operator take after a member was lost."""
 _BEFORE_START = (None, "PENDING", "INITIALIZING", "INVALID")
@@ -30,11 +36,11 @@ class Cause:
     """The likely cause.
 
     Attributes:
-        at: When it happened, or None if there is no such time.
-        proof: The observations behind it. They quote logs and Events, so they must not reach a chat message.
-        detail: A few words that are safe for a chat message.
-        former_primary: The one of `pods` that was the primary, if that is known.
-        effect: For `own-run`, what the run did. `detail` is then the run's name.
+        at: Time of the failure, or None if it is unknown or nothing failed.
+        proof: Observations that support this cause. They quote logs and Events, so they must not be sent to chat.
+        detail: A short addition to the summary, such as "signal 11". It is safe to send to chat.
+        former_primary: The pod in `pods` that was the primary, or empty if none is known to have been.
+        effect: If `kind` is `own-run`, the disruption that the Tiphys run caused. `detail` is then the run's name.
         is_over: Whether all members are ONLINE and the condition no longer holds.
         earlier: Other incidents, the newest first. They may precede the period of the report.
         also: The failures of other pods during the same incident.
@@ -53,7 +59,7 @@ class Cause:
 
 
 class _History:
-    """Answers when the servers came ONLINE and which was the primary."""
+    """The times at which the servers came ONLINE, and the changes of the primary."""
 
     def __init__(self, evidence: Evidence, lines: Sequence[Line]) -> None:
         self._lines = lines
@@ -68,7 +74,10 @@ class _History:
                     self._online.append((name_of(pod), at))
 
     def has_ended(self, sign: Sign, by: datetime | None = None) -> bool:
-        """Return whether the server had rejoined by a certain time. For a sign of the group, any server counts."""
+        """Return whether the server that `sign` concerns had rejoined the group by the time `by`, or at all if None.
+
+        If the sign concerns the whole group, it is enough that any server rejoined.
+        """
         if sign.kind is Kind.PRIMARY_SWITCHED:
             return by is None or not within(by, sign.at, 0, 1)
         start = sign.at
@@ -94,7 +103,10 @@ class _History:
 
 
 def diagnose(evidence: Evidence) -> Cause:
-    """Return the likely cause of the present incident, or of the newest one in the period if the cluster is whole."""
+    """Return the likely cause of the current incident.
+
+    If all members are ONLINE, return the cause of the newest incident in the report's period.
+    """
     if special := _lifecycle(evidence):
         return special
     lines = error_log.server_lines(evidence)
@@ -122,7 +134,7 @@ def diagnose(evidence: Evidence) -> Cause:
 
 
 def _episodes(signs: Sequence[Sign], history: _History) -> list[list[Sign]]:
-    """Group the signs into incidents, the newest first."""
+    """Group the signs of failure into incidents, and return the newest incident first."""
     episodes: list[list[Sign]] = []
     for sign in sorted(signs, key=lambda sign: (sign.at, sign.kind.rank)):
 
@@ -141,15 +153,16 @@ def _episodes(signs: Sequence[Sign], history: _History) -> list[list[Sign]]:
 
 
 def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
-    """Return the signs of the kind that most likely started an incident."""
+    """Choose the kind of failure that most likely started an incident, and return the signs of that kind."""
     origins = [sign for sign in episode if sign.kind not in _EFFECTS]
     if episode[0].kind in _EFFECTS:
         origins = [sign for sign in origins if sign.kind not in _REACTIONS or within(sign.at, episode[0].at, 0, 10)]
-    # A failure during a planned change is the incident. A shutdown is how the kubelet stops a server.
+    # Prefer failures that no Tiphys run explains. A clean shutdown alone does not count as one, because the kubelet
+    # also shuts the server down during a planned restart.
     unplanned = [sign for sign in origins if not own_runs.responsible(evidence, sign)]
     if any(sign.kind is not Kind.SHUT_DOWN for sign in unplanned):
         origins = unplanned
-    # Kubernetes notices a lost node late.
+    # Consider the first 10 seconds. A lost node counts at any time, because Kubernetes notices it late.
     early = [sign for sign in origins if within(sign.at, origins[0].at, 0, 10) or sign.kind is Kind.NODE_LOST]
     # If a server exited for an unknown reason, its expulsion is not the cause.
     exits = [sign for sign in episode if sign.kind is Kind.UNKNOWN and sign.detail != log_signs.LEFT]

@@ -45,7 +45,7 @@ class Collector:
         self.credentials: Credentials | None = None
 
     def collect(self, since: datetime) -> Evidence:
-        """Read every source. Failures become gaps in the result."""
+        """Read every source of evidence. A source that cannot be read is listed in the result's `gaps`."""
         kube, cluster, gatherer = self._kube, self._cluster, Gatherer(self._seconds)
         start, at = gatherer.start, datetime.now(UTC)
         reading_resource = start("InnoDBCluster", lambda: kube.get("innodbclusters", cluster))
@@ -165,7 +165,7 @@ class Collector:
 
 
 def _tail(kube: Kube, run: ContainerRun, previous: bool, limits: tuple[int, int], source: str, gaps: list[Gap]) -> str:
-    """Return the end of a log, within a limit of lines and one of bytes."""
+    """Return the end of a container's log. `limits` holds the maximum numbers of lines and of bytes."""
     most_lines, most_bytes = limits
     for lines in (most_lines, most_lines // 10, most_lines // 100):
         text = kube.log(run.pod, run.container, lines=lines, previous=previous, limit_bytes=most_bytes)
@@ -183,5 +183,5 @@ def _tail(kube: Kube, run: ContainerRun, previous: bool, limits: tuple[int, int]
 
 
 def _distinct(gaps: Sequence[Gap]) -> list[Gap]:
-    """Return the first gap of each source."""
+    """Remove duplicates from the list of missing evidence, keeping the first entry for each source."""
     return list({gap.source: gap for gap in reversed(gaps)}.values())[::-1]

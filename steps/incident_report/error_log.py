@@ -19,10 +19,10 @@ _ADDRESS = re.compile(r"(?<![\w.-])([\w.-]+):3306\b")
 
 @dataclass(frozen=True)
 class Line:
-    """One message of a server.
+    """One message in a server's error log.
 
     Attributes:
-        level: system, error, warning or note.
+        level: `system`, `error`, `warning` or `note`.
         text: The message without the prefix of the plugin that reported it.
     """
 
@@ -55,7 +55,7 @@ def crash_dump(log: str) -> str:
 
 
 def server_lines(evidence: Evidence) -> list[Line]:
-    """Return the messages of all servers in the order of time, once each, with pod names in place of addresses."""
+    """Return the log messages of all servers, sorted by time and without duplicates. Pod names replace addresses."""
     logs = [(run.pod, text) for run, text in sorted(evidence.logs.items()) if run.container == SERVER]
     logs += [*evidence.error_logs.items(), *(evidence.first.error_logs.items() if evidence.first else ())]
     lines: dict[tuple[datetime, str, str], Line] = {}

@@ -40,7 +40,7 @@ class MemberState:
 
     Attributes:
         received: GTID set that the server has received from the group. It may not have applied all of it.
-        errors: The last error of each replication worker and receiver. They can contain row values.
+        errors: The last error of each replication worker and receiver. The messages can contain row values.
     """
 
     view: View
@@ -50,7 +50,7 @@ class MemberState:
 
     @property
     def state(self) -> str:
-        """The server's state in its own view."""
+        """The member state, such as ONLINE, that the server reports for itself."""
         return next((member.state for member in self.view.members if member.id == self.view.own_id), "OFFLINE")
 
 
@@ -64,7 +64,7 @@ class Evidence:
         runs: The cluster's Workflows, or None if they could not be read.
         members: The servers that responded, by pod name.
         error_logs: Contents of ``performance_schema.error_log`` in the format of the log file, by pod name.
-        first: An earlier collection, if the step then waited for a primary and collected again.
+        first: The evidence from before the step waited for a primary, or None if it collected evidence only once.
         is_deleted: Whether the API server said that the InnoDBCluster does not exist.
     """
 
@@ -96,7 +96,7 @@ class Evidence:
 
     @property
     def seen_servers(self) -> list[Object]:
-        """The server pods of both collections, including those that have been replaced since the first."""
+        """The current server pods and those in `first`, which may have been replaced since."""
         return [*(self.first.servers if self.first else ()), *self.servers]
 
     @property
@@ -108,7 +108,7 @@ class Evidence:
 
     @property
     def online(self) -> list[str]:
-        """The pods that are ONLINE in the majority's view and in their own.
+        """The pods whose servers are ONLINE according to both the majority of the group and the server itself.
 
         The majority alone is not enough, because it lists a crashed member as ONLINE for five more seconds.
         """
@@ -122,7 +122,7 @@ class Evidence:
         return [member.pod for member in self.topology.members if member.role == "PRIMARY" and member.pod in online]
 
     def after(self, first: Evidence) -> Evidence:
-        """Return this collection together with the parts of an earlier one that have disappeared since."""
+        """Return this evidence, completed with the objects and logs in `first` that have disappeared since."""
         events = {name_of(event): event for event in (*first.events, *self.events)}
         return replace(
             self,
@@ -167,7 +167,10 @@ def container_statuses(pod: Object) -> list[Object]:
 
 
 def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | None]]:
-    """Yield each run of a pod's containers that has a log, whether it is the previous run, and how it ended."""
+    """Yield a tuple for each run of a pod's containers whose log is still available.
+
+    The tuple holds the run, whether its log must be requested with `previous`, and its `terminated` state or None.
+    """
     for status in container_statuses(pod):
         state, last = status.get("state") or {}, dig(status, "lastState", "terminated")
         run = ContainerRun(name_of(pod), pod["metadata"].get("uid", ""), status["name"], status.get("restartCount", 0))

@@ -31,7 +31,7 @@ class Reading(Generic[T]):
     gaps: list[Gap]
 
     def result(self) -> T | None:
-        """Wait for the read. If it fails or its time is up, record a gap and return None."""
+        """Wait for the read and return its result. If it fails or times out, add an entry to `gaps` and return None."""
         for _ in polling.poll_until(self.deadline, interval=0.02):
             if self.future.done():
                 break
@@ -48,14 +48,14 @@ class Reading(Generic[T]):
 
 
 class Gatherer:
-    """Starts reads and collects their gaps."""
+    """Starts concurrent reads, and lists those that fail or time out in `gaps`."""
 
     def __init__(self, seconds: float = SOURCE_SECONDS) -> None:
         self.seconds = seconds
         self.gaps: list[Gap] = []
 
     def start(self, source: str, read: Callable[[], T], *, grant: str = REAPPLY, remedy: str = "") -> Reading[T]:
-        """Start a read in a daemon thread. Unlike a thread pool's, a hung one does not delay the step's exit.
+        """Start a read in a daemon thread. With a thread pool, a read that hangs would delay the step's exit.
 
         Args:
             grant: Advice if Kubernetes forbids the read.
@@ -66,7 +66,7 @@ class Gatherer:
         def run() -> None:
             try:
                 future.set_result(read())
-            except Exception as error:  # No failure of one source may cost the report.
+            except Exception as error:  # The report must be written even if a source fails.
                 future.set_exception(error)
 
         threading.Thread(target=run, daemon=True).start()

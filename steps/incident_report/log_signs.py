@@ -23,7 +23,7 @@ UNREACHABLE = re.compile(r"Member with address (\S+) has become unreachable")
 ELECTED = re.compile(r"A new primary with address (\S+) was elected")
 PRIMARY_LEFT = re.compile(r"Primary server with address (\S+) left the group")
 SHUTDOWN = re.compile("Received SHUTDOWN from user (?!<)")
-"""A shutdown that a client requested. It can take long, so the container may not have exited yet."""
+"""Matches a shutdown that a client requested. A shutdown can be slow, so the container may not have exited yet."""
 SWITCH = re.compile("Starting group operation local execution: Primary election change")
 ONLINE = re.compile(r"(?:This server|The member with address (\S+)) was declared online")
 
@@ -31,7 +31,10 @@ LEFT = "it left the group"
 
 
 def find(lines: Sequence[Line], pods: Sequence[str]) -> Iterator[Sign]:
-    """Yield the signs in the messages of all servers. Addresses must have been replaced by the names in `pods`."""
+    """Yield the signs of failure in the log messages of all servers.
+
+    The server addresses in `lines` must already have been replaced by the pod names in `pods`.
+    """
     unreachable: dict[str, Line] = {}
     for line in lines:
         proof = (str(line),)

@@ -46,7 +46,7 @@ def read_member(pod: str, address: str, credentials: Credentials) -> MemberState
 def read_error_log(pod: str, address: str, credentials: Credentials, since: datetime) -> str:
     """Return the newest rows of ``performance_schema.error_log``, formatted like the log file.
 
-    It is the only source if the server logs to a file instead of the container's output.
+    This table is the only way to read the error log if the server logs to a file instead of the container's output.
     """
     with session(address, SERVER_PORT, credentials, what=pod, timeout=SECONDS, read_timeout=SECONDS) as connection:
         query(connection, IN_UTC)

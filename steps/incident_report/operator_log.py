@@ -33,7 +33,7 @@ def own_lines(log: str, namespace: str, cluster: str) -> str:
     )
 
     def references(line: str) -> set[tuple[bool, bool]]:
-        """Return, for each qualified name, whether its namespace and its name are those of the cluster."""
+        """Return a pair for each namespace-qualified name in a line: (namespace matches, name matches the cluster)."""
         found = [match for pattern in (_HOST, _PREFIX, slashed) for match in pattern.finditer(line)]
         return {(match["namespace"] == namespace, bool(own_object.fullmatch(match["name"]))) for match in found}
 

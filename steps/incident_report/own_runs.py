@@ -22,7 +22,10 @@ EFFECTS = {
     **dict.fromkeys(("crash", "quorum-loss", "full-outage"), _KILL),
     **dict.fromkeys(("freeze", "partition"), _ISOLATION),
 }
-"""The possible effects of each fault and step. An OOM kill during a rolling restart is still an incident."""
+"""The kinds of disruption that each drill fault and runbook step can cause.
+
+Any other kind, such as an OOM kill during a rolling restart, is not attributed to the run.
+"""
 
 
 def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
@@ -53,7 +56,10 @@ def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
 
 
 def responsible(evidence: Evidence, sign: Sign) -> tuple[str, str] | None:
-    """Return the name of the run that explains a sign, and the proof. A run that awaits approval explains nothing."""
+    """Return the name of the Tiphys run that caused a disruption and a sentence that gives the evidence, or None.
+
+    A run that is still waiting for approval is never taken as the cause.
+    """
     for run in evidence.runs or ():
         for step in run["steps"]:
             action = run["fault"] if step["name"] == "drill-measure" else step["name"]

@@ -14,7 +14,7 @@ from steps.kube.client import Object
 from steps.kube.pods import name_of
 
 STOP_SECONDS = 180
-"""Time in which a container stops after the kubelet has decided to stop it. The grace period is 120 s."""
+"""Maximum time from the kubelet's decision to stop a container until its exit. The grace period is 120 s."""
 
 PRESSURES = ("MemoryPressure", "DiskPressure", "PIDPressure")
 _FATAL_SIGNALS = (4, 6, 7, 8, 11)
@@ -35,14 +35,20 @@ _DISRUPTIONS = {"DeletionByTaintManager": Kind.NODE_LOST, "DeletionByPodGC": Kin
 
 
 def find(evidence: Evidence) -> list[Sign]:
-    """Return the signs, without the exits and deletions that only carry out another sign."""
+    """Return the signs of failure in pods, Events and nodes.
+
+    A container exit or a pod replacement is left out if it only results from another sign, such as an eviction.
+    """
     decisions = [*_events(evidence), *_deletions(evidence), *_nodes(evidence)]
     decisions += _replacements(evidence, decisions)
     return decisions + [sign for sign, ran in dict(_exits(evidence)).items() if not _was_ordered(sign, ran, decisions)]
 
 
 def _was_ordered(sign: Sign, ran: float, decisions: Sequence[Sign]) -> bool:
-    """Return whether Kubernetes decided to stop a container during the `ran` seconds for which it ran."""
+    """Return whether a container exited because Kubernetes had decided to stop it.
+
+    Only a decision during the container's lifetime counts, which is the `ran` seconds before the exit.
+    """
     return sign.kind in (Kind.SHUT_DOWN, Kind.KILLED, Kind.UNKNOWN) and any(
         other.pod == sign.pod and within(other.at, sign.at, min(STOP_SECONDS, ran), 1) for other in decisions
     )
@@ -53,7 +59,7 @@ def describe_exit(container: str, ended: Object) -> str:
 
 
 def _exits(evidence: Evidence) -> Iterator[tuple[Sign, float]]:
-    """Yield a sign for each exit of mysqld, with the seconds for which the container had run."""
+    """Yield a `Sign` for each exit of mysqld, paired with the container's uptime in seconds."""
     for pod in evidence.seen_servers:
         for run, _, ended in container_runs(pod):
             if run.container != SERVER or not ended or not (at := parse_time(ended.get("finishedAt"))):
@@ -69,7 +75,11 @@ def _exits(evidence: Evidence) -> Iterator[tuple[Sign, float]]:
 
 
 def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind, str, list[str]]:
-    """Classify an exit. As PID 1, mysqld is not killed by the signal that it raises, so the log outranks the code."""
+    """Return the kind of failure, a short detail and the supporting log lines for an exit of mysqld.
+
+    The log is more reliable than the exit code. mysqld runs as PID 1, so the signal that it raises after a crash does
+    not kill it.
+    """
     code = int(ended.get("exitCode") or 0)
 
     def matching(pattern: str | re.Pattern[str]) -> list[error_log.Line]:
@@ -111,7 +121,7 @@ def _rebooted_node(evidence: Evidence, pod: Object, at: datetime) -> str:
 
 
 def _events(evidence: Evidence) -> Iterator[Sign]:
-    """Yield the signs in Events. A failed probe alone is not one, since probes also fail after a crash."""
+    """Yield the signs of failure in Events. A failed probe alone is ignored, because probes also fail after a crash."""
     cordoned = {name_of(node) for node in evidence.nodes if dig(node, "spec", "unschedulable")}
     for event in evidence.events:
         pod, at, message = dig(event, "involvedObject", "name"), event_time(event), str(event.get("message") or "")
@@ -144,12 +154,15 @@ def _deletions(evidence: Evidence) -> Iterator[Sign]:
 
 
 def _has_stopped(pod: Object) -> bool:
-    """Return whether the kubelet has stopped a deleted pod. It then overwrites the time of the deletion."""
+    """Return whether the kubelet has stopped a deleted pod, which overwrites the pod's original `deletionTimestamp`."""
     return bool(pod["metadata"].get("deletionGracePeriodSeconds") == 0)
 
 
 def _replacements(evidence: Evidence, known: Sequence[Sign]) -> list[Sign]:
-    """Return a sign for each pod that is younger than its volume and its cluster, if no Event explains that."""
+    """Infer pod deletions that no Event or other sign in `known` explains.
+
+    A pod counts as replaced if it was created more than a minute after both its volume claim and its cluster.
+    """
     signs = []
     claims = {name_of(claim): parse_time(claim["metadata"].get("creationTimestamp")) for claim in evidence.claims}
     for pod in evidence.servers:

@@ -25,7 +25,7 @@ _PATTERNS = [
     re.compile(pattern, re.IGNORECASE | re.MULTILINE)
     for pattern in (
         r"(-----BEGIN [A-Z ]*PRIVATE KEY-----)[\s\S]*?(?=-----END|\Z)",
-        # The rest of the line goes too, because it can hold REPLACE 'old password' or further accounts.
+        # Also remove the rest of the line, because it can hold REPLACE 'old password' or further accounts.
         r"(\bIDENTIFIED\s+(?:WITH\s+\S+\s+)?(?:BY|AS)\s+).*",
         r"(\bSET\s+PASSWORD\b[^=\n]{0,200}=\s*).*",
         r"(://[^\s/:@]*:)\S{1,500}(?=@)",
@@ -41,7 +41,10 @@ _SECRET_NAME = re.compile(_WORD, re.IGNORECASE)
 _KEPT_ANNOTATIONS = re.compile(
     r"mysql\.oracle\.com/(membership-info|cluster-info|mysql-operator-version)|kubectl\.kubernetes\.io/restartedAt"
 )
-"""All other annotations lose their values. Some hold a copy of the spec, as kubectl's, kopf's and our lock do."""
+"""Annotations whose values are kept in the report.
+
+All other values are removed, because the annotations of kubectl, kopf and the Tiphys lock can hold a copy of the spec.
+"""
 
 
 class Redactor:
@@ -71,7 +74,7 @@ class Redactor:
         return self.text(value) if isinstance(value, str) else value
 
     def manifest(self, obj: Object) -> Object:
-        """Return a Kubernetes object without secrets. Its field `removed` lists what is missing from the spec."""
+        """Return a Kubernetes object without secrets. The added field `removed` lists the omitted spec fields."""
         metadata = {key: value for key, value in obj["metadata"].items() if key != "managedFields"}
         if annotations := metadata.get("annotations"):
             metadata["annotations"] = {
@@ -93,7 +96,10 @@ def _forms(secret: str) -> set[str]:
 
 
 def secret_values(secret: Object) -> set[str]:
-    """Return a Secret's values, except for user names, hosts and certificates. Files yield each line's value too."""
+    """Return a Secret's values, except for user names, hosts and certificates.
+
+    For a multi-line value, such as a credentials file, the result also has each long line, without any `key=` prefix.
+    """
     values = set()
     for key, encoded in (secret.get("data") or {}).items():
         if _PUBLIC_KEY.fullmatch(key):

@@ -1,4 +1,4 @@
-"""Builds the report's data, its HTML page and the support archive. Everything passes through the redactor here."""
+"""Builds the report's data, its HTML page and the support archive, and removes secrets from all three."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from steps.report.page import Tile
 
 MOST_ROWS, MOST_DUMP_LINES = 400, 80
 LEAD = timedelta(seconds=10)
-"""How long before the incident the open part of the timeline starts."""
+"""The timeline shows rows from this long before the incident. The page collapses earlier rows."""
 MARKS = {OK: "✓", WARNING: "!", CRITICAL: "✕", "unknown": "?"}
 WRITES = (
     "This report cannot tell whether a write was lost. GTID sets show only what the servers have now. To find out, "
@@ -97,7 +97,7 @@ def document(
 
 
 def _expired(evidence: Evidence, cause: Cause) -> Iterator[Gap]:
-    """Yield the evidence that Kubernetes had already discarded."""
+    """Yield a `Gap` for the Events and logs that Kubernetes had discarded before they could be collected."""
     if evidence.at - evidence.since > timedelta(minutes=65):
         yield Gap("Older Events", "By default, Kubernetes keeps Events for one hour.")
     uids = {run.uid for run in evidence.logs}

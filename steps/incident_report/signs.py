@@ -1,4 +1,4 @@
-"""The causes that incident-report can name, and the signs from which it chooses one."""
+"""The causes that incident-report can name, and the observed signs of failure from which it chooses a cause."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from enum import StrEnum
 
 
 class Kind(StrEnum):
-    """A cause. If several occur at the same time, the one that is listed first is the more likely origin."""
+    """A kind of failure. If several occur at the same time, the one that is listed first is the more likely cause."""
 
     CLUSTER_DELETED = "cluster-deleted"
     NEVER_STARTED = "never-started"
@@ -38,11 +38,11 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True)
 class Sign:
-    """One thing that happened to a server.
+    """A sign of failure: one observed event or condition, such as a container exit or an expulsion from the group.
 
     Attributes:
         pod: Name of the server's pod, or an empty string if it is unknown or the whole group is concerned.
-        proof: The observations. They quote logs and Events, so they must not reach a chat message.
+        proof: Supporting observations. They quote logs and Events, so they must not be sent to chat.
         detail: A few words for the summary, such as "signal 11". They never quote a log or an Event.
         lasting: Whether the condition still holds.
     """

@@ -1,4 +1,4 @@
-"""Merges logs, Events and changes of objects into one timeline, and folds repeats and routine messages."""
+"""Merges logs, Events and object changes into one timeline. It combines repeated messages and marks routine ones."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from steps.kube.pods import name_of
 
 BAD, NOTE, GOOD, ROUTINE = "bad", "note", "good", "routine"
 FOLD_SECONDS = 2
-"""A message is folded into an equal one that any source reported at most this long before."""
+"""Identical messages that are at most this far apart share one row, even if different pods reported them."""
 RETRY_SECONDS = 300
-"""The same limit for errors that are not known to mark a change, since most of those are retries."""
+"""Replaces `FOLD_SECONDS` for log messages that are not known to mark a state change. Most of them are retries."""
 
 _MESSAGES = [
     (re.compile(pattern), tone)
@@ -50,11 +50,11 @@ class Entry:
     """A row of the timeline.
 
     Attributes:
-        origin: mysqld, Kubernetes, operator or Tiphys.
-        subjects: The pods or other objects that reported it.
-        tone: bad, note, good, or routine for a row that is hidden at first.
+        origin: `mysqld`, `Kubernetes`, `operator` or `Tiphys`.
+        subjects: The pods or other objects that reported the message.
+        tone: Display style: `bad`, `note`, `good`, or `routine` for a row that the page collapses.
         until: Time of the last repeat.
-        is_retry: Whether repeats are folded over a longer time.
+        is_retry: Whether repeats are combined within `RETRY_SECONDS` instead of `FOLD_SECONDS`.
     """
 
     at: datetime
@@ -68,7 +68,7 @@ class Entry:
 
 
 def build(evidence: Evidence, start: datetime) -> list[Entry]:
-    """Return the rows from `start` on, in the order of time."""
+    """Return the timeline's rows since `start`, sorted by time."""
     entries = [*_servers(evidence), *_events(evidence), *_objects(evidence), *_runs(evidence), *_operator(evidence)]
     rows: list[Entry] = []
     latest: dict[tuple[str, str], Entry] = {}

@@ -1,4 +1,7 @@
-"""The summary and the advice. They go to chat, so they consist of fixed text and names, and never quote a log."""
+"""The summary and the advice of an incident report.
+
+Both are sent to chat, so they consist of fixed text and object names, and never quote a log.
+"""
 
 from __future__ import annotations
 
@@ -88,7 +91,7 @@ _TEXTS = {
 
 
 def clock(at: datetime, now: datetime) -> str:
-    """Format a time, with its date unless it is the day of the report."""
+    """Format a time in UTC. Include the date if it differs from the date of `now`."""
     return f"{at:%H:%M:%S} UTC" if at.date() == now.date() else f"{at:%Y-%m-%d %H:%M:%S} UTC"
 
 

@@ -29,15 +29,15 @@ SEND_SECONDS = 30.0
 """Time limit for sending. Destinations are served in parallel, so a slow one does not delay the others."""
 
 CLAIM = timedelta(minutes=2)
-"""Time for which other pods leave a message to the pod that is sending it."""
+"""Time for which a pod reserves a message that it is sending. Other pods do not send the message meanwhile."""
 
 MAX_FAILURES = 3
-"""Number of failed messages after which a destination is left for the next sweep."""
+"""Number of failed messages after which a pod stops sending to a destination. The next sweep tries again."""
 
 
 @dataclass
 class Outcome:
-    """The result for one destination. `sent` has the positions of the delivered messages."""
+    """The result of sending messages to one destination. `sent` holds the list indexes of the delivered messages."""
 
     destination: Destination
     service: str = ""
@@ -49,7 +49,7 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
     """Queue the messages that `evaluate` produces, and deliver them.
 
     Args:
-        backlog: Whether to also deliver the undelivered messages about other conditions.
+        backlog: Whether to also deliver queued messages about problems that `evaluate` did not report.
     """
     ids = [destination.id for destination in settings.destinations]
 
@@ -59,10 +59,10 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
         state.queue += [Queued(uuid.uuid4().hex[:12], message, list(ids)) for message in rules.messages]
         for item in state.queue:
             if set(item.waiting) - set(ids):
-                # A URL was corrected or replaced. Its successor receives what it missed.
+                # A destination's URL was corrected or replaced. Send the undelivered message to the new URL.
                 item.waiting = [each for each in ids if each not in item.sent]
         wanted = {message.key for message in rules.messages}
-        # A recovery must not overtake the problem that another pod is still sending.
+        # Skip keys that another pod is sending, so that a recovery message cannot arrive before its problem message.
         busy = {item.message.key for item in state.queue if item.claimed_until > stamp(now)}
         mine = [
             item for item in state.queue if item.message.key not in busy and (backlog or item.message.key in wanted)

@@ -25,12 +25,13 @@ class Message:
     """One notification.
 
     Attributes:
-        key: Identifies the condition. A problem and its recovery have the same key.
-        title: Contains only fixed words and valid Kubernetes names, because services escape titles inconsistently.
+        key: Identifier of the problem. The messages about a problem and about its recovery have the same key.
+        title: Headline with only fixed words and valid Kubernetes names, because services escape titles inconsistently.
         at: Time of the event. Delivery can be much later.
         run: URL of the run, or the command that shows it.
         report: URL of the report, or the command that downloads it.
-        silent: Whether the message only resolves a PagerDuty incident, because another message gives the news.
+        silent: Whether the message is sent only to PagerDuty, to resolve an incident. Another message informs the
+            users.
     """
 
     key: str

@@ -1,4 +1,8 @@
-"""Decides which messages a set of runs calls for. The hook and the sweep share these rules and one `State`."""
+"""Decides which notifications to send about runs.
+
+The `notify` step in each run (the hook) and the periodic pass over all runs (the sweep) share these rules and one
+`State`.
+"""
 
 from __future__ import annotations
 
@@ -17,16 +21,22 @@ from steps.notify.state import Condition, State, stamp
 from steps.notify.wording import Wording
 
 REMINDER = timedelta(hours=12)
-"""Interval between messages about a lasting condition. It is below a day, so each failed nightly run is reported."""
+"""Interval between reminders about an unresolved problem. It is under a day, so each failed nightly run is reported."""
 
 SAME_FAILURE = timedelta(minutes=15)
-"""A run that is not scheduled is not reported if its runbook was reported for the same cause within this time."""
+"""Time during which repeated failures of a runbook with the same cause are reported only once.
+
+Scheduled runs use `REMINDER` instead.
+"""
 
 PENDING, PENDING_FOR_LOCK = timedelta(minutes=10), timedelta(hours=3)
-"""Time after which a pending run is stuck. A run that waits for approval holds its lock for up to two hours."""
+"""Time after which a pending run is reported as stuck, in general and if it is waiting for a lock.
+
+The second limit is longer because a run that waits for approval holds its lock for up to two hours.
+"""
 
 STEADY = timedelta(minutes=10)
-"""A binlog archiver never succeeds. It has recovered after it has run for this long."""
+"""Time for which a binlog archiver must run to count as recovered. Its run never ends with a success."""
 
 LOOK_BACK = timedelta(hours=1)
 """Overlap between sweeps, which covers clock differences and a controller that writes a run's status late."""
@@ -39,11 +49,11 @@ class Rules:
         self.state, self.settings, self.now = state, settings, now
         self.wording = Wording(namespace, settings.ui, stamp(now))
         self.messages: list[Message] = []
-        # Runs from before the Secret existed are history, not news.
+        # Do not report runs that ended before the Secret tiphys-notify was created.
         state.since = state.since or max(settings.created, self._ago(LOOK_BACK))
 
     def hook(self, run: Run) -> None:
-        """Evaluate one run from within that run."""
+        """Evaluate a single run. The run's own `notify` step calls this method."""
         if run.phase in OVER:
             self._ended(run, [])
         else:
@@ -89,7 +99,7 @@ class Rules:
         self.messages.append(message)
 
     def _ended(self, run: Run, failures: Sequence[Run]) -> None:
-        # A hook may see a run succeed whose exit handler fails afterwards.
+        # Record a failure under its own key. A hook may see a run as successful before its exit handler fails.
         seen = f"{run.id}!" if run.has_failed else run.id
         if seen in self.state.seen or run.template == TEST_TEMPLATE:
             return
@@ -109,7 +119,7 @@ class Rules:
             message = self.wording.incident(run)
             self._tell(self._occurred(message.key, run.cluster, at), message)
         elif not (has_recovered or has_findings or run.game_day):
-            # "on" leaves out the schedules' own runs, which have no cluster and succeed every few minutes.
+            # `notify-successes: on` skips the schedules' own runs, which have no cluster and succeed every few minutes.
             wanted = self.settings.successes
             if run.runbook in wanted or run.template in wanted or ("on" in wanted and run.cluster):
                 self.messages.append(self.wording.success(run))
@@ -143,7 +153,7 @@ class Rules:
         health = run.checked_clusters
         clusters = {str(item.get("cluster")) for item in run.critical_findings} | set(health)
         if run.runbook == "check-all-clusters" and not run.has_failed:
-            # A complete check that omits a cluster means that the cluster was deleted.
+            # If a successful check of all clusters omits a cluster, that cluster was deleted.
             clusters |= {condition.cluster for condition in self.state.conditions.values()}
         for cluster in sorted(filter(valid_name, clusters)):
             key = f"critical/{cluster}"
@@ -152,7 +162,7 @@ class Rules:
                 continue
             findings = [item for item in run.critical_findings if item.get("cluster") == cluster]
             if not findings and health.get(cluster) == "critical":
-                # The output has a size limit.
+                # The cluster's findings were dropped from `critical-findings`, which has a size limit.
                 if known is not None:
                     continue
                 findings = [{"check": "health", "seen": "critical", "run": "Read the report"}]
@@ -176,9 +186,9 @@ class Rules:
         return bool(run.critical_findings)
 
     def _approval(self, run: Run) -> str:
-        """Report a run that waits for an answer. Return the key of its condition, or an empty string."""
+        """Report a run that is waiting for approval. Return the key of its `Condition`, or an empty string."""
         forms = [node for node in suspended_nodes(run.workflow).values() if not _is_pause(run, node)]
-        # A game day answers the forms of its drills itself.
+        # A game day approves its own drills.
         if not forms or run.game_day or run.spec.get("shutdown"):
             return ""
         return self._waiting(run, self.wording.approval(run, f"approval/{run.name}", forms[0]))
@@ -195,7 +205,7 @@ class Rules:
         if not run.nodes and run.phase in ("", "Pending"):
             waits = [(run.created, str(run.status.get("message") or "Argo's controller has not started the run."))]
         for since, reason in waits:
-            # The second message is Argo's for its own parallelism limits.
+            # Argo reports "too many workflows" if a run is waiting because of a parallelism limit.
             for_lock = bool(re.search(r"Waiting for .* lock|too many workflows", reason, re.IGNORECASE))
             if since <= self._ago(PENDING_FOR_LOCK if for_lock else PENDING):
                 return self._waiting(run, self.wording.stuck(run, since, reason, for_lock=for_lock))
@@ -223,7 +233,8 @@ class Rules:
 def _due_times(runs: Sequence[Run]) -> dict[str, str]:
     """Return the time from which each run's result can be reported, by ID, or an empty string if it cannot.
 
-    A game day that fails speaks for its drills. A failed drill is reported itself if its game day passes or is deleted.
+    If a game day fails, its notification covers its drills. A failed drill gets its own notification only if its game
+    day passes or is deleted.
     """
     by_name = {run.name: run for run in runs}
     due = {run.id: run.finished for run in runs}
@@ -234,7 +245,7 @@ def _due_times(runs: Sequence[Run]) -> dict[str, str]:
 
 
 def _is_pause(run: Run, node: dict[str, object]) -> bool:
-    """Return whether a Suspend node resumes by itself and asks for nothing."""
+    """Return whether a Suspend node is a timed pause that asks for no input."""
     templates = (run.status.get("storedWorkflowTemplateSpec") or run.spec).get("templates") or []
     template: dict[str, dict[str, object]] = next((t for t in templates if t["name"] == node.get("templateName")), {})
     return bool((template.get("suspend") or {}).get("duration")) and not template.get("outputs")

@@ -18,7 +18,7 @@ NOTIFY = "tiphys-notify"
 TEST_TEMPLATE, INCIDENT_TEMPLATE = "notify-test", "incident-report"
 TRIGGER_LABEL = "tiphys.dev/trigger"
 INCIDENT_TRIGGERS = ("alertmanager", "watch", "check")
-"""Triggers of an incident report that no person is waiting for."""
+"""Values of the trigger label on incident reports that were started automatically."""
 
 _CRON_LABEL = "workflows.argoproj.io/cron-workflow"
 _NAME = re.compile(r"[a-z0-9][a-z0-9.-]{0,62}")
@@ -41,7 +41,7 @@ class Failure:
 
 @dataclass(frozen=True)
 class Run:
-    """A Workflow.
+    """The properties of a Workflow that notifications use.
 
     Attributes:
         result: The phase in which the run is about to end. Argo passes it to a hook while the run is still Running.
@@ -68,7 +68,7 @@ class Run:
 
     @cached_property
     def id(self) -> str:
-        """Identifies one attempt. `argo retry` keeps the UID and resets the start time."""
+        """An ID for this attempt of the run. It includes the start time, because `argo retry` keeps the UID."""
         attempt = f"{self.workflow['metadata'].get('uid')} {self.status.get('startedAt')}"
         return hashlib.sha256(attempt.encode()).hexdigest()[:12]
 
@@ -115,7 +115,11 @@ class Run:
 
     @property
     def runbook(self) -> str:
-        """Name of the runbook. A schedule and a manual run of its template have the same name, if there is only one."""
+        """Name of the runbook, for messages.
+
+        A CronWorkflow's runs and manual runs of the same template get the same name, unless several CronWorkflows share
+        that template.
+        """
         if self.template == "start-for-clusters":
             return f"schedule for {valid_name(self.parameters.get('template', ''))}".strip()
         name = self.template.removesuffix("-once") or self.schedule or str(self.spec.get("entrypoint") or "")
@@ -123,7 +127,10 @@ class Run:
 
     @property
     def subject(self) -> str:
-        """The runbook, in enough detail that a later success of the same subject means a recovery."""
+        """The runbook's name, with the drill's fault and "dry run" if they apply.
+
+        A successful run counts as a recovery only from failures with the same subject.
+        """
         is_dry = self.parameters.get("dry-run", "").strip().lower() in ("true", "yes", "on", "1")
         details = ", ".join(filter(None, [valid_name(self.parameters.get("fault", "")), "dry run" if is_dry else ""]))
         return f"{self.runbook} ({details})" if details else self.runbook
@@ -133,12 +140,12 @@ class Run:
         return f"{self.subject} on {self.cluster}" if valid_name(self.cluster) else self.subject
 
     def key(self, kind: str) -> str:
-        """Return the key of a condition that all runs of this subject and cluster share."""
+        """Return the key under which a problem is stored. Runs with the same `subject` and cluster share the key."""
         return "/".join(filter(None, [kind, valid_name(self.cluster), "-".join(re.findall(r"[\w.]+", self.subject))]))
 
     @cached_property
     def nodes(self) -> list[Object]:
-        """The nodes in the order in which they started, without those that send notifications."""
+        """The Workflow's nodes, sorted by start time, without the nodes that send notifications."""
         nodes = [node for node in nodes_of(self.workflow).values() if NOTIFY not in str(node.get("templateName"))]
         return sorted(nodes, key=lambda node: (str(node.get("startedAt") or ""), str(node.get("name"))))
 

@@ -1,6 +1,7 @@
 """Sends one message to one destination, through Apprise or PagerDuty's Events API v2.
 
-URLs contain tokens, and the libraries quote URLs in their logs and exceptions. No text from a library is passed on.
+Destination URLs contain tokens, and the libraries quote URLs in their logs and exceptions. This module therefore never
+copies a library's messages into its own logs or errors.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ TEST_KEY = "test"
 PAGERDUTY_HOSTS = {"us": "https://events.pagerduty.com", "eu": "https://events.eu.pagerduty.com"}
 
 _MENTION = re.compile(r"(?<=@)(?=(?:everyone|here|channel|all|room)\b)|(?<=<)(?=at>|@)", re.IGNORECASE)
-"""Places at which Apprise or a chat service would find a mention even in escaped text."""
+"""Matches inside mentions such as `@channel`, which Apprise or a chat service would recognize even in escaped text."""
 
 _LOADING = threading.Lock()
 
@@ -55,7 +56,7 @@ def sender_for(url: str) -> Sender:
 
 
 class Apprise:
-    """Any service that Apprise supports."""
+    """Sends messages to any service that Apprise supports."""
 
     def __init__(self, url: str) -> None:
         logger = logging.getLogger("apprise")
@@ -92,7 +93,10 @@ class Apprise:
             raise NotSent(f"HTTP status {status[1]}" if status else "no connection, or the message was rejected")
 
     def _body(self, message: Message) -> str:
-        """Shorten the free text until the body fits, because Apprise would cut off the links at its end."""
+        """Return the message body, with its free text shortened to fit the service's size limit.
+
+        Apprise would otherwise cut off the links at the end of the body.
+        """
         from apprise import conversion
 
         escape: Callable[[str], str] = conversion.text_to_markdown
@@ -105,9 +109,10 @@ class Apprise:
 
 
 class PagerDuty:
-    """``pagerduty://INTEGRATION_KEY``, optionally with ``?region=eu`` or ``?url=`` for a compatible service.
+    """Triggers and resolves PagerDuty incidents. It does not use Apprise, which cannot resolve them.
 
-    Apprise's form, ``pagerduty://INTEGRATION_KEY@API_KEY``, is also accepted. Apprise itself cannot resolve incidents.
+    The URL is ``pagerduty://INTEGRATION_KEY``, optionally with ``?region=eu``, or with ``?url=`` for a compatible
+    service. Apprise's form, ``pagerduty://INTEGRATION_KEY@API_KEY``, is also accepted.
     """
 
     service = "PagerDuty"

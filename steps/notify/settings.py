@@ -16,18 +16,18 @@ SETTINGS = "tiphys-settings"
 URLS_KEY, HEARTBEAT_KEY = "urls", "heartbeat-url"
 UI_SETTING, SUCCESSES_SETTING = "argo-ui-url", "notify-successes"
 RENAMED = f"secrets.tiphys.dev/{NOTIFY_SECRET}"
-"""Annotation of tiphys-settings in which the Helm chart records another name for the Secret."""
+"""Annotation on the ConfigMap tiphys-settings in which the Helm chart records a custom name for the Secret."""
 
 _QUOTED = re.compile(r"""(["'])(.*?)\1\s*,?\s*(#.*)?""")
 
 
 @dataclass(frozen=True)
 class Destination:
-    """One line of the key `urls`.
+    """A notification URL, from one line of the key `urls` in the Secret tiphys-notify.
 
     Attributes:
-        id: Identifies the URL in the stored state. It is keyed with the Secret's UID, so that a reader of the state
-            cannot test guesses of a password.
+        id: HMAC of the URL, which identifies it in the stored state. The HMAC key is the Secret's UID, so that the
+            state alone is not enough to test guesses of a password in the URL.
     """
 
     line: int
@@ -81,7 +81,10 @@ def parse(secret: Object | None, values: dict[str, str], name: str = NOTIFY_SECR
 
 
 def _lines(secret: Object, key: str) -> list[tuple[int, str]]:
-    """Return the numbered URLs of a key, without blank lines, comments, quotes and YAML list markers."""
+    """Return the line number and URL of each entry in a key of the Secret.
+
+    Blank lines, comments, quotes and YAML list markers are ignored.
+    """
     raw = base64.b64decode((secret.get("data") or {}).get(key) or "")
     # Windows PowerShell writes files as UTF-16.
     text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", errors="replace")

@@ -45,7 +45,8 @@ class Condition:
         since: Time of the first occurrence.
         last: Time of the latest occurrence.
         told: Time of the latest message.
-        causes: Digest of the failure's cause, or the names of the critical checks.
+        causes: Digest of the failure's cause, or the names of the critical checks. For a run that is waiting or
+            stuck, the run's name and title.
     """
 
     cluster: str
@@ -62,8 +63,8 @@ class Queued:
 
     Attributes:
         waiting: IDs of the destinations that have not received it.
-        sent: IDs of the destinations that have.
-        claimed_until: Until this time, one pod is delivering the message and others leave it alone.
+        sent: IDs of the destinations that have received it.
+        claimed_until: Time until which the message is reserved for the pod that is sending it.
     """
 
     id: str
@@ -75,11 +76,11 @@ class Queued:
 
 @dataclass
 class State:
-    """The stored state.
+    """The notification state, as stored in the ConfigMap tiphys-notify-state.
 
     Attributes:
         since: Runs that finished before this time are ignored.
-        seen: The time at which each later run was evaluated, by `Run.id`.
+        seen: Time at which each run that finished after `since` was evaluated, by `Run.id`.
         conditions: Open problems, by message key.
     """
 
@@ -122,7 +123,10 @@ def load(text: str) -> State:
 
 
 def update(kube: Kube, now: datetime, change: Callable[[State], T]) -> T:
-    """Apply `change` to the stored state and return its result. It is called again if another pod wrote in between."""
+    """Call `change` on the stored state, save the state, and return the result of the call.
+
+    `change` is called again if another pod has written the state in the meantime.
+    """
     for _ in polling.poll(20, interval=random.uniform(0.1, 0.5)):
         config_map = kube.find("configmaps", STATE_CONFIGMAP)
         if config_map is None:

@@ -1,4 +1,7 @@
-"""The sweep, which reports what no hook saw and repeats failed deliveries. It runs in reap's pod."""
+"""The sweep, a periodic pass over all runs that takes place in the pod of the `reap` step.
+
+It sends the notifications that the runs' own `notify` steps missed, and retries failed deliveries.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,10 @@ if TYPE_CHECKING:
     from steps.kube.client import Kube, Object
 
 LIST_SECONDS = 20.0
-"""Time for which the sweep waits for the cleanup's list of runs. A second list would double reap's memory."""
+"""Time for which the sweep waits for reap's cleanup to share its list of runs.
+
+The sweep then lists the runs itself, which doubles the pod's memory use.
+"""
 
 FINISH_SECONDS = 90.0
 """Time for which reap waits for the sweep after the cleanup has ended."""
@@ -31,9 +37,9 @@ _PART_OF = "app.kubernetes.io/part-of"
 
 @contextmanager
 def sweeping(kube: Kube) -> Iterator[Callable[[list[Object]], None]]:
-    """Run the sweep in a thread during the block, so that neither can delay or fail the other.
+    """Run the sweep in a thread while the `with` block runs, so that neither can delay or fail the other.
 
-    The heartbeat is sent if both succeed.
+    The heartbeat URL is requested if both the sweep and the block succeed.
 
     Yields:
         A function with which the block shares its list of all runs.
@@ -69,7 +75,10 @@ def sweeping(kube: Kube) -> Iterator[Callable[[list[Object]], None]]:
 
 @contextmanager
 def contained() -> Iterator[None]:
-    """Log any error from the block and continue. Only the messages of step errors are known to hold no URL."""
+    """Log any error from the `with` block and continue.
+
+    Only the message of a `StepError` is logged. Other errors are logged by type, because they may quote a secret URL.
+    """
     try:
         yield
     except Exception as error:
@@ -89,7 +98,7 @@ def sweep(kube: Kube, list_runs: Callable[[], Sequence[Object]], now: datetime |
         return template is not None and _is_labelled(template)
 
     def is_ours(run: Run) -> bool:
-        # An invalid or pending run may have no stored spec.
+        # Argo may not have stored the template's spec in the status of an invalid or pending run.
         templates = (run.status.get("storedWorkflowTemplateSpec") or run.spec).get("templates") or []
         if TRIGGER_LABEL in run.labels or _is_labelled(run.workflow):
             return True
@@ -107,6 +116,6 @@ def _is_labelled(item: Object) -> bool:
 
 
 def _skip_history(kube: Kube, now: datetime) -> None:
-    """If notifications were on before, make sure that turning them on again does not report the time in between."""
+    """Reset `State.since` while notifications are off, so that turning them on again does not report the backlog."""
     if (kube.find("configmaps", stored.STATE_CONFIGMAP) or {}).get("data"):
         stored.update(kube, now, lambda state: setattr(state, "since", ""))

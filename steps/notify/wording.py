@@ -31,7 +31,7 @@ class Wording:
 
     Attributes:
         ui: Address of the Argo UI. If it is empty, messages show commands instead of links.
-        now: Time for events that have none of their own.
+        now: Current time, used for events that have no timestamp.
     """
 
     namespace: str

@@ -17,7 +17,7 @@ NAME = "rebuild-member"
 
 ERRANT, DIVERGENCE, UNREACHABLE = "errant-transactions", "divergence", "unreachable"
 ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE)
-"""Findings that may be accepted. Each one means that data which only the member has is, or may be, lost."""
+"""Values of the `accept` parameter. Each allows the certain or possible loss of data that only the member has."""
 
 SHOWN_CHARACTERS = 300
 """Maximum length of a GTID set in a message."""
@@ -92,8 +92,8 @@ def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = 
     """Return all reasons to refuse the rebuild. Each reason ends with a suggested action.
 
     Args:
-        planned: The errant transactions that the plan named, or None if there is no plan yet. Accepting their loss does
-            not cover later ones.
+        planned: The errant transactions that the plan named, or None if there is no plan yet. `accept` covers only
+            these transactions, not any that the member has committed since.
     """
     if reason := _role_refusal(facts):
         return [*facts.obstacles, reason]
@@ -108,7 +108,7 @@ def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = 
 
 
 def losses(facts: Facts) -> dict[str, str]:
-    """Describe the data that the rebuild would or might destroy, by the name under which it can be accepted."""
+    """Describe the data that the rebuild would or might destroy. Each key is the corresponding `accept` value."""
     found = {}
     if facts.own_errant:
         found[ERRANT] = f"{facts.pod} has {describe_gtids(facts.own_errant)} that the group lacks"
@@ -193,7 +193,8 @@ def _quorum_refusals(facts: Facts) -> list[str]:
             f"the quorum would be at risk, because only {len(remaining)} of {topology.expected} servers would remain "
             f"ONLINE and {majority} are required: {remedy}"
         ]
-    # A server outside the group has no vote, so the group loses nothing, unless it is the wrong side of a partition.
+    # A server outside the group has no vote, so rebuilding it does not affect the quorum. But if most servers are
+    # unreachable, the visible group may be the outdated side of a network partition.
     if len(topology.unreachable) >= majority:
         return [
             f"{', '.join(sorted(topology.unreachable))} do not respond and are a majority of the servers, so they may "

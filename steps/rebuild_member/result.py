@@ -22,13 +22,19 @@ from steps.rebuild_member.survey import held_gtids, missing_on
 
 LOOK_SECONDS = 1.0
 COMPARE_SECONDS = 60.0
-"""Time to wait for a transaction that the member and another one have both logged. A clone has no binary log."""
+"""Time to wait until the rebuilt member and the primary have a transaction in their binary logs to compare.
+
+A cloned server starts with an empty binary log.
+"""
 
 _INSTANCES_SQL = "SELECT mysql_server_uuid, instance_name, address FROM mysql_innodb_cluster_metadata.instances"
 
 
 def stale_rows(rows: Iterable[Sequence[str]], member: Member, old_uuid: str) -> list[str]:
-    """Return the UUIDs of the metadata rows (UUID, name, address) that describe an earlier server in a member's pod."""
+    """Return the UUIDs of earlier servers in the member's pod that the cluster metadata still lists.
+
+    Each of `rows` holds a server's UUID, instance name and address.
+    """
     return sorted(
         uuid
         for uuid, name, address in rows
@@ -80,14 +86,19 @@ def wait_for_member(
 
 
 def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
-    """Enable partial_revokes on the member if the primary has it. Persisted variables were on the old volume."""
+    """Enable `partial_revokes` on the member if it is enabled on the primary.
+
+    The member lost its persisted variables together with its old volume.
+    """
     primary, member = _primary_and_member(topology, pod)
     if partial_revokes.is_enabled(primary.address, credentials):
         partial_revokes.enable(member.address, credentials)
 
 
 def verify(topology: Topology, pod: str, credentials: Credentials) -> MemberComparison:
-    """Check that a member that has caught up has no other transactions than the primary.
+    """Check that the rebuilt member has no transactions that the primary lacks or that differ from the primary's.
+
+    The member must already have caught up.
 
     Raises:
         VerdictFail: The members differ.

@@ -29,7 +29,7 @@ UID = Text("a UID", "0-9a-f-", 36)
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 
 CHECK_SECONDS = 600
-"""Time that the lock of a run outside a workflow allows for the checks, in addition to the timeout."""
+"""Time allowed for the safety checks. Outside a workflow, the cluster lock expires after this plus the timeout."""
 
 member_option = option(
     "--member", required=True, type=MEMBER, help="Pod of the member to rebuild, or its ordinal, such as 2."

@@ -68,7 +68,7 @@ def read_facts(
 
 
 def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Facts:
-    """Compare the recent transactions of the possible donors, and those of the member with the primary's."""
+    """Add two comparisons of recent transactions to `facts`: among the possible donors, and of member and primary."""
     topology, pod = facts.topology, facts.pod
     primary = topology.primary
     if primary is None or primary.pod == pod:

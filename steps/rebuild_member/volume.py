@@ -30,7 +30,10 @@ def old_claim(kube: Kube, pod: str, uid: str) -> Object | None:
 
 
 def claim_refusals(kube: Kube, pod: str, claim: Object | None) -> list[str]:
-    """Return the reasons why deleting a claim and its pod would not give that member, and only it, a new volume."""
+    """Return the reasons to refuse deleting a member's claim.
+
+    The claim must exist, the member's pod must use it, and no other pod may use it.
+    """
     name = claim_of(pod)
     if claim is None:
         return [f"the claim {name} does not exist: if the StatefulSet does not create it, check its events"]
@@ -46,7 +49,7 @@ def claim_refusals(kube: Kube, pod: str, claim: Object | None) -> list[str]:
 
 
 def is_in_service(kube: Kube, cluster: str, pod: str, uid: str) -> bool:
-    """Return whether the old claim stays until this run deletes it or its pod."""
+    """Return whether the claim with the UID `uid` still has to be deleted, or is still held by the member's pod."""
     claim = old_claim(kube, pod, uid)
     return claim is not None and (not is_terminating(claim) or _holder(kube, cluster, pod, uid) is not None)
 
@@ -77,7 +80,7 @@ def unfinished_message(cluster: str, pod: str) -> str:
 def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     """Log a warning if the run that left `lock` ended between the deletions of the claim and the pod.
 
-    A cleanup does not delete the pod. The run was stopped or refused, and the member may be the primary by now.
+    This function does not delete the pod, because the run was stopped or refused and the member may now be the primary.
     """
     pod, uid = (str(lock.previous_state.get(key) or "") for key in ("member", "claim_uid"))
     if not pod.rpartition("-")[2].isdecimal():  # The lock was edited.

@@ -50,7 +50,10 @@ def _schedules(**matchers: str) -> str:
 
 
 def _overdue(last: str, seconds: int, installed: str) -> str:
-    """Return a query for the namespaces in which `last` is older than `seconds`, or is absent although `installed`."""
+    """Return a query for the namespaces in which the timestamp query `last` is more than `seconds` old.
+
+    A namespace also matches if `last` has no series for it but the query `installed` has one.
+    """
     return f"time() - {last} > {seconds} or (({installed}) unless {last})"
 
 

@@ -1,4 +1,4 @@
-"""PromQL for the results of the health checks, which also say which clusters exist and when their backups are stale."""
+"""PromQL queries for the results of the health checks, including which clusters exist and which backups are stale."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from steps.health.backup_limit import BACKUP_DUE_HOURS
 from tiphys.monitoring.queries import CLUSTER, KEPT, by_namespace, latest, most, series
 
 RECENT = "1d"
-"""How long the result of a check still counts after the controller has lost it."""
+"""Time for which queries keep using a check's result after a restart of Argo's controller has erased the metric."""
 
 _KEYS = ", ".join(CLUSTER)
 _SEEN = "tiphys_cluster_seen_timestamp_seconds"
@@ -25,7 +25,7 @@ def last_check(window: str = KEPT, **matchers: str) -> str:
 
 
 def existing(expression: str) -> str:
-    """Leave out the clusters that a check once found, but the last hourly check did not.
+    """Return `expression` without deleted clusters, which an earlier check found but the last hourly check did not.
 
     Argo's controller keeps the series of a deleted cluster until it restarts.
     """
@@ -34,9 +34,9 @@ def existing(expression: str) -> str:
 
 
 def reported(selector: str, *labels: str) -> str:
-    """Return a query for the value that the last check gave a gauge, even across controller restarts.
+    """Return a query for a gauge's value in the last health check, even across restarts of Argo's controller.
 
-    Each controller pod has its own series. The query selects the pod that saw the cluster last.
+    Each controller pod has its own series. The query selects the pod that recorded the cluster's latest check.
     """
     newest = f"topk by ({_KEYS}) (1, {_recent(series(_SEEN))})"
     return most(f"{selector} or ({_recent(selector)} and ignoring (severity) {newest})", *labels)
@@ -48,21 +48,24 @@ def backup_limit(**matchers: str) -> str:
 
 
 def _backup_since_check(**matchers: str) -> str:
-    """Return a query for the start of a backup that finished after the last check, which could not see it."""
+    """Return a query for the start time of a backup that is too new for the last health check to have seen it."""
     start = _recent(series(_BACKUP_RUN, **matchers))
     end = most(f"{start} + {_recent(series('tiphys_backup_duration_seconds'))}")
     return f"({most(start)} and {end} > {most(_recent(series(_SEEN)))})"
 
 
 def backup_age(**matchers: str) -> str:
-    """Return a query for the age of the newest usable backup. It uses the last run if the bucket was not read."""
+    """Return a query for the age of the newest usable backup.
+
+    If the health check did not read the bucket, the query uses the start time of the last backup run.
+    """
     in_bucket = reported(series(_IN_BUCKET, **matchers))
     last_run = f"{latest(series(_BACKUP_RUN, **matchers))} unless {in_bucket} == {NO_BACKUP}"
     return f"(time() - ({_backup_since_check(**matchers)} or {in_bucket} > {NO_BACKUP} or ({last_run})))"
 
 
 def stale_backups() -> str:
-    """Return a query for the age of each backup that the check calls stale.
+    """Return a query for the age of each cluster's newest backup, if that age exceeds the cluster's limit.
 
     If no check reports on a cluster or its namespace, the default limit applies to its last backup run.
     """

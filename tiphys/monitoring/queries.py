@@ -55,7 +55,7 @@ def latest(selector: str, *labels: str) -> str:
 
 
 def added(selector: str, lasting: str) -> str:
-    """Return a query for a counter's increase over `lasting`, including the first value of any new series.
+    """Return a query for a counter's increase over the range `lasting`, including the first value of any new series.
 
     Argo's controller creates a counter at its first run, and `increase` ignores a series' first value. Without this
     correction, the first run of each kind and the first run after a controller restart would not be counted.

@@ -19,7 +19,7 @@ NAMESPACE = "tiphys"
 """The namespace that contains the Tiphys templates, their workflows and the clusters that they manage."""
 
 PLATFORM_VARIABLE = "TIPHYS_PLATFORM"
-"""Environment variable that is set to the platform directory in every process of a platform."""
+"""Environment variable that holds the local platform's directory. Every process that the platform starts has it."""
 
 
 POD_VOLUMES = "volumes"
