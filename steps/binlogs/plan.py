@@ -23,7 +23,7 @@ from steps.mysql.gtid import Gtid, GtidSet
 from steps.s3.bucket import Bucket
 
 MAX_EXTRA_REPLAY = timedelta(days=7)
-"""How much older than the newest backup a more complete backup can be and still be preferred.
+"""A backup that covers more objects is preferred to the newest backup only if it is at most this much older.
 
 Without a limit, a cluster whose scheduled backups always exclude something would replay months of binlogs on top of
 its last complete backup.
@@ -70,7 +70,7 @@ class RecoveryTarget:
         return not (self.until or self.gtid)
 
     def is_reached_by(self, piece: Piece) -> bool:
-        """Return whether the recovery target is in or before this binlog piece."""
+        """Return whether the recovery target is in or before this archived binlog file."""
         return piece.newest > self.until if self.until else self.gtid is not None and self.gtid in piece.known
 
 
@@ -84,7 +84,8 @@ class RecoveryPlan:
         last: The last transaction to replay, or None if the backup already contains everything.
         following: The first transaction after the target, or None if it is not archived.
         only: If not empty, only these tables are loaded and replayed, without accounts, views and stored programs.
-        baseline: The definitions that a server cloned from a physical backup, which does not record them.
+        baseline: For a physical backup, the object definitions as read from the restored server. Unlike a dump, a
+            physical backup has no metadata that lists them.
     """
 
     archive: Archive
@@ -116,7 +117,7 @@ def plan_recovery(
 
     Raises:
         Refused: There is no archive or no backup before the target, or there is a gap or a newer history.
-        StepError: A required piece or its encryption key is missing.
+        StepError: A required binlog file or its encryption key is missing.
     """
     if archives is None:
         archives = archives_of(bucket, backups[0].namespace, backups[0].cluster)
@@ -176,7 +177,7 @@ def _most_gtids(backup: Backup) -> GtidSet:
 
 
 def _check_gaps(extent: Extent, backup: Backup, wanted: GtidSet, backups: Sequence[Backup]) -> None:
-    """Refuse to replay across a gap, or onto a backup that was created while the binlog archive was out of date."""
+    """Refuse to replay across a gap in the binlog archive, or onto a backup taken while the archive was out of date."""
     span = span_of(backup, extent)
     unconfirmed = span.gap if span and wanted and not is_confirmed(backup, extent, span.gap) else None
     if gap := next((gap for gap in extent.last.gaps if gap.gtids & wanted), unconfirmed):
@@ -249,8 +250,9 @@ def _split_at_target(
 def _choose_backups(
     extent: Extent, backups: Sequence[Backup], target: RecoveryTarget, reached: GtidSet
 ) -> list[Backup]:
-    """Return the backups to try, in order: recent, more complete backups, then the newest one before the target.
+    """Return the backups to try, in order of preference.
 
+    Recent backups that cover more objects come first. The newest backup before the target comes last.
     A backup that failed verification is used only if there is no other.
     """
     allowed = reached - target.skip
@@ -283,7 +285,7 @@ def _recovery_advice(extent: Extent, backups: Sequence[Backup]) -> str:
 
 
 def _survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None) -> tuple[int, Commit | None]:
-    """Check that the binlog pieces contain `wanted`. Return the largest transaction size and the last commit."""
+    """Check that the archived files contain `wanted`. Return the largest transaction's size and the last commit."""
     largest, last = survey(archive, numbers, wanted, keyring)
     return largest, [commit for commit in _commits(archive, last, keyring) if commit.gtid in wanted][
         -1

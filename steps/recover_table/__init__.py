@@ -1,1 +1,1 @@
-"""The recover-table runbook, which brings tables as of a point in time into their live cluster."""
+"""The recover-table runbook, which recovers tables to a point in time and copies them into the live cluster."""

@@ -1,4 +1,7 @@
-"""Prepares what the live cluster has forgotten about a dropped table: its used IDs and the keys of its children."""
+"""Prepares recovered tables for the swap: raises AUTO_INCREMENT counters and checks the foreign keys of child tables.
+
+The live cluster loses both the counter and those foreign keys when a table is dropped.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ _COUNTER_TYPE = (
 
 
 def raise_counters(live: Target, state: Restore, request: Request, plan: RecoveryPlan, backup: RestorePlan) -> None:
-    """Make the staged tables continue after all IDs in the archive, including those after the recovery target."""
+    """Raise each staged table's AUTO_INCREMENT above every archived ID, including IDs after the recovery target."""
     names = TemporaryNames(state)
     with live.session() as connection:
         signed = {
@@ -42,12 +45,12 @@ def raise_counters(live: Target, state: Restore, request: Request, plan: Recover
 
 
 def prepare_child_keys(live: Target, state: Restore, request: Request, missing: MissingObjects) -> None:
-    """Check that the keys of live children fit the staged tables, and record the lost keys for the swap to add.
+    """Check the foreign keys of live child tables against the staged tables, and record lost keys for the swap to add.
 
-    A key is lost if it existed at the recovery target, and neither it nor its parent exists now.
+    A foreign key is lost if it existed at the recovery target, but both the key and its parent table are now gone.
 
     Raises:
-        Refused: An existing key does not fit.
+        Refused: An existing foreign key is incompatible with the recovered table.
     """
     names = TemporaryNames(state)
     with live.session() as connection:

@@ -1,4 +1,7 @@
-"""Removes what a table recovery created temporarily. The exit handler does that, or `reap` after a Terminate."""
+"""Removes the temporary resources of a table recovery.
+
+The exit handler calls this. If the workflow was terminated, which skips the exit handler, `reap` calls it instead.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ from steps.s3.bucket import Bucket
 from steps.verify_backup import scratch_cluster
 
 REAP_SECONDS = 60.0
-"""Timeout for each wait during `reap`, which has other work and tries again in its next run."""
+"""Timeout for each wait during `reap`. It is short because `reap` has other work and retries in its next run."""
 
 
 @step("recover-remove")
@@ -54,7 +57,7 @@ def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_c
 
 
 def settle(live: Target, dump: TemporaryDump) -> None:
-    """Drop the copies that a run did not finish. If it has already swapped the tables, finish the swap instead."""
+    """Drop the partly loaded tables of an interrupted run. If the run already swapped them in, finish the swap."""
     with live.session() as connection:
 
         def unfinished() -> list[restore_state.Restore]:

@@ -1,4 +1,4 @@
-"""Decides from the backup's metadata and the archive which tables to recover and which to load."""
+"""Uses backup metadata and the binlog archive to find the requested tables and any others that the replay needs."""
 
 from __future__ import annotations
 
@@ -69,7 +69,10 @@ def plan_tables(
 
 
 def defer_tables(plan: RecoveryPlan, patterns: Sequence[str]) -> Request:
-    """Fix the transactions to replay on a physical backup. Its tables are unknown until a server has cloned it."""
+    """Return a request for a physical backup, with the transactions to replay but with unresolved table patterns.
+
+    The backup's tables are unknown until it has been restored on the scratch server.
+    """
     point = _describe_point(plan)
     return Request(secrets.token_hex(4), plan.backup.name, str(plan.gtids), point, (), patterns=tuple(patterns))
 
@@ -102,7 +105,10 @@ def _resolve(text: str, plan: RecoveryPlan, dump: RestorePlan, script: Script) -
 
 
 def _refuse_taken_names(script: Script, tables: set[Name], in_use: Collection[Attached]) -> None:
-    """Refuse a swap if other live tables use its trigger or foreign key names, as a renamed table does."""
+    """Refuse the swap if another live table uses a trigger or foreign key name that a recovered table needs.
+
+    This happens, for example, if the original table was renamed.
+    """
     wanted = set()
     for table in tables:
         definition = script.definitions[table]

@@ -77,7 +77,7 @@ def describe_side_schemas(connection: Any, request: Request, plan: RestorePlan) 
 
 
 def describe_swap(connection: Any, request: Request, plan: RestorePlan, workflow: str) -> tuple[str, list[str]]:
-    """Compare the replaced tables and check the foreign keys. Return the summary and the violated keys."""
+    """Compare the old and recovered tables, and check foreign keys. Return the summary and a list of violations."""
     state = next(item for item in read_restores(connection) if item.workflow == request.label(workflow))
     aside = read_displaced(connection, state)
     replaced = {(move.schema, move.name) for move in aside.of("table")}

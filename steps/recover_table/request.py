@@ -1,4 +1,4 @@
-"""The result of the preflight. It fixes the tables and transactions, so an approval and a retry get the same ones."""
+"""The preflight's output. It pins the tables and transactions, so they cannot change during approval or a retry."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ class Request:
     Attributes:
         id: Random ID, which distinguishes runs that have the same workflow name.
         gtids: The transactions to replay.
-        point: The point in time, in words.
+        point: Description of the recovery target, for messages.
         tables: The tables to recover, with their names at that point.
-        needed: Further tables that only the scratch server needs.
+        needed: Other tables that the replay needs on the scratch server. They are not copied to the live cluster.
         child_keys: The foreign keys that other tables had to `tables` at that point.
-        patterns: For a physical backup, the patterns that are resolved after the scratch server has cloned it.
+        patterns: Table patterns to resolve once a physical backup is restored on the scratch server. Empty for a dump.
     """
 
     id: str
@@ -47,7 +47,7 @@ class Request:
 
     @property
     def side_schemas(self) -> dict[str, str]:
-        """The schema that receives the tables of each live schema if nothing is replaced."""
+        """Maps each live schema to the new schema that receives its recovered tables if `replace` is false."""
         names: dict[str, str] = {}
         for schema in sorted({table.schema for table in self.tables}):
             names[schema] = displaced_schema_name(schema, self.id, names.values(), "recovered")

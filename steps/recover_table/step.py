@@ -124,7 +124,7 @@ def recover_preflight(
     if not (patterns := split_patterns(tables)):
         raise BadParameters("tables is empty. Name the tables to recover, such as shop.orders.")
     kube = client.connect(namespace)
-    # An unreadable declaration could hide that the cluster needs approval.
+    # With `replace`, fail if the cluster's declared labels are unreadable, because they might mark it as production.
     resource = with_declared(kube, kube.cluster(cluster), strict=replace)
     if (replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, workflow)):
         raise Refused.because(reasons)
@@ -181,7 +181,7 @@ def recover_table(
 
 
 def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace: bool) -> RecoverTableOutputs:
-    """Return the outputs, or raise Incomplete with them."""
+    """Return the step's outputs. Raise Incomplete with them if an object is missing or a foreign key is violated."""
     request, plan = transfer.request, transfer.read_plan()
     problems = [f"{restored.missing_objects} could not be restored"] if restored.missing_objects else []
     with live.session(ALTER_TIMEOUT_SECONDS) as connection:
@@ -215,7 +215,7 @@ def _parse_target(
 
 
 def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: RecoveryTarget) -> RecoveryPlan:
-    """Plan the recovery. ``latest`` prefers a dump, from which only the necessary tables are loaded."""
+    """Plan the recovery. `latest` prefers a dump to a physical backup, because a dump can be loaded table by table."""
     try:
         plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube)
     except (Temporary, NotArchivedYet):
@@ -292,7 +292,7 @@ def _recover_on_scratch(
 
 
 def _record(kube: Kube, cluster: str, workflow: str) -> None:
-    """Add the journal entry from which `reap` cleans up. It does not lock the cluster."""
+    """Record the run in the journal, so that `reap` can clean up after it. This does not lock the cluster."""
     journal.add(kube, cluster, cluster_lock.ClusterLock(workflow, NAME, cluster_lock.now()))
 
 
@@ -306,12 +306,15 @@ def _locked(kube: Kube, cluster: str, workflow: str) -> Iterator[None]:
         with hold_lock(kube, cluster, workflow, NAME):
             yield
     finally:
-        _record(kube, cluster, workflow)  # Releasing the lock removes the entry, but the scratch cluster still exists.
+        _record(kube, cluster, workflow)  # Releasing the lock removed the journal entry, which `reap` still needs.
 
 
 @contextmanager
 def without_row_values() -> Iterator[None]:
-    """Remove the values that MySQL quotes, and advice that applies only to `restore`, from the block's errors."""
+    """Redact row values, such as the key in "Duplicate entry '...'", from any StepError raised in the `with` block.
+
+    Also remove the advice to set `accept-missing`, which is a parameter of `restore` only.
+    """
     try:
         yield
     except StepError as error:

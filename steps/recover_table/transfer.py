@@ -43,7 +43,7 @@ PARALLEL = 4
 
 @dataclass(frozen=True)
 class TemporaryDump:
-    """The dump of one run. It is outside ``backups/``, so it is never listed, restored or pruned as a backup."""
+    """A dump of the recovered tables. It is outside `backups/`, so it is never treated as a backup."""
 
     bucket: Bucket
     namespace: str
@@ -89,7 +89,7 @@ class TemporaryDump:
             self.bucket.delete(self.prefix + MANIFEST)  # A partly deleted dump must not count as complete.
             delete_objects(self.bucket, keys)
             log("files-removed", prefix=self.prefix, files=len(keys))
-        self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")  # `write_dump` marks an unfinished encrypted dump.
+        self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")  # Left by `write_dump` if an encrypted dump is cut off.
         for upload in list_uploads(self.bucket, self.prefix):
             abort_upload(self.bucket, upload)
 
@@ -100,7 +100,7 @@ def _selection(request: Request) -> Selection:
 
 @dataclass(frozen=True)
 class Transfer:
-    """The last stage of a recovery, when the scratch server has the tables and `dump` is complete.
+    """Loads the recovered tables from the completed temporary dump into the live cluster.
 
     Attributes:
         backup: The whole backup that the scratch server started from.
@@ -165,7 +165,7 @@ class Transfer:
         equal = {
             (own.table.schema, own.table.table)
             for own, copy in zip(expected, found, strict=True)
-            # The size of a JSON value depends on its history, so it is not compared.
+            # Sizes are not compared, because the stored size of a JSON value depends on how it was updated.
             if not (own.error or copy.error) and {each[:3] for each in own.ranges} == {each[:3] for each in copy.ranges}
         }
         if wrong := [str(name) for name in self.request.tables if name not in equal]:

@@ -1,4 +1,4 @@
-"""Applies the inverse changes in short transactions that give way to clients."""
+"""Applies the inverse row changes in batches. A batch is rolled back and retried if a client holds a lock it needs."""
 
 from __future__ import annotations
 
@@ -23,27 +23,30 @@ from steps.undo_transaction.staging import Staging
 from steps.undo_transaction.store import CHUNK_BYTES, COLUMNS, Change, Store, open_database
 
 BATCH_SECONDS = 0.2
-"""The duration to which the batch size adapts. A client waits for at most one batch."""
+"""Target duration of a batch, to which the batch size is adjusted. A client waits for at most one batch."""
 FIRST_BATCH_ROWS = 100
 BUSY_SECONDS = 120.0
 """How long the same rows may be locked by clients before the run stops."""
 STALLED_SECONDS = 10
-"""The server ends a session that is silent for this long, so that a lost pod does not keep its row locks."""
+"""`wait_timeout` while batches run. It is short so that the server releases the row locks of a lost pod."""
 WATCH_SECONDS = 0.02
 
 _BUSY = frozenset({1205, 1213, 1317, 3572})
-"""Lock wait timeout, deadlock, interruption by the watchdog, and NOWAIT."""
+"""MySQL errors for lock contention: lock wait timeout, deadlock, KILL QUERY from the watcher, and a failed NOWAIT."""
 _REJECTED = frozenset({1032, 1062, 1216, 1217, 1451, 1452, 1586, 1761, 1762})
-"""Missing row, duplicate key, and foreign key violations."""
+"""MySQL errors for a missing row, a duplicate key and foreign key violations."""
 _NO_SUCH_TABLE = frozenset({1049, 1146})
 _WAITING = "SELECT 1 FROM performance_schema.data_lock_waits WHERE requesting_thread_id = PS_THREAD_ID({}) LIMIT 1"
 
 _Step = tuple[int, int, bool, bytes]
-"""The table number, event type, whether foreign keys are checked, and the images of one row."""
+"""One row operation: the table number, the event type, whether foreign keys are checked, and the row images."""
 
 
 class Stopped(StepError):
-    """The run cannot continue. The current batch was rolled back. `conflicts` holds reasons by change ID."""
+    """The undo cannot continue, and the current batch was rolled back.
+
+    `conflicts` maps the ID of each conflicting change to the reason for the conflict.
+    """
 
     def __init__(self, message: str, conflicts: dict[int, str] | None = None) -> None:
         super().__init__(message)
@@ -54,7 +57,7 @@ class Applier:
     """Undoes the planned changes.
 
     Args:
-        watcher: A second connection to the primary, which interrupts a batch that waits for a lock.
+        watcher: A second connection to the primary, used to interrupt a batch that is waiting for a lock.
     """
 
     def __init__(
@@ -109,7 +112,11 @@ class Applier:
                 self._server.run("DO 0")
 
     def _take(self, changes: Iterator[Change], returned: deque[Change], size: int) -> list[Change]:
-        """Return the next batch. A cycle is never split, and starts a new batch unless it is small."""
+        """Return the next batch of changes.
+
+        Changes that depend on each other in a cycle always stay in one batch. If they do not fit into this batch, they
+        start the next one.
+        """
         limit = min(CHUNK_BYTES, self._server.transaction_limit // 4 or CHUNK_BYTES)
         batch: list[Change] = []
         used = start = 0
@@ -128,7 +135,7 @@ class Applier:
         server = self._server
         try:
             server.run("BEGIN")
-            # This row must come first, because a later scan recognizes the transactions of an undo by it.
+            # Insert the progress row first, because later binlog scans use it to recognize an undo's transactions.
             values = [self._batches + 1, len(batch), str(self._wanted)]
             server.run(f"INSERT INTO {server.progress.sql} VALUES (%s, %s, %s)", values)
             for number in {change.table for change in batch}:
@@ -159,7 +166,7 @@ class Applier:
         return True
 
     def _lock_definition(self, number: int) -> None:
-        """Take the table's metadata lock until the end of the batch, and check that the table is as planned."""
+        """Hold a table's metadata lock until the batch ends. Raise Stopped if the table was altered after planning."""
         definition = self._store.tables[number].definition
         try:
             self._server.run(f"SELECT 1 FROM {definition.name.sql} LIMIT 0 FOR UPDATE")
@@ -186,7 +193,7 @@ class Applier:
 
     @contextmanager
     def _yielding(self) -> Iterator[list[bool]]:
-        """Interrupt the block's statements if they wait for a lock. Row events have no equivalent of NOWAIT."""
+        """Kill any statement in the `with` block that waits for a row lock, because row events have no NOWAIT."""
         done, interrupted = threading.Event(), list[bool]()
 
         def watch() -> None:
@@ -220,7 +227,7 @@ class Applier:
                     kind = UPDATE if old and new else INSERT if old else DELETE
                     yield table, kind, True, (new or b"") + (old or b"")
                 continue
-            # No order satisfies the constraints within a cycle, so its rows are replaced without foreign key checks.
+            # Changes in a dependency cycle have no valid order, so their rows are replaced without foreign key checks.
             members = list(group)
             new_rows = [(change.table, change.new) for change in members if change.new]
             old_rows = [(change.table, change.old) for change in members if change.old]

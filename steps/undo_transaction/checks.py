@@ -15,7 +15,8 @@ from steps.undo_transaction.server import Server
 from steps.undo_transaction.staging import ID, Staging
 from steps.undo_transaction.store import Change
 
-# `row` identifies a live row, and `value` is a key value under its collation. `rule` is the name of a constraint.
+# In these tables, `row` is a hash of a live row's key, `value` is a hash of a key value that respects its collation,
+# and `rule` is the name of a constraint.
 _FACTS = """
 CREATE TABLE conflicts (change INTEGER PRIMARY KEY, reason TEXT);
 CREATE TABLE edges (change INT, needs INT, PRIMARY KEY (change, needs)) WITHOUT ROWID;
@@ -62,7 +63,7 @@ _PAGE = 50_000
 
 
 class Related:
-    """The definitions of the changed tables and, on demand, of their parents and children."""
+    """Caches the definitions of the changed tables, and reads those of their parent and child tables on demand."""
 
     def __init__(self, server: Server, changed: Mapping[Name, Definition]) -> None:
         self._server, self.changed = server, changed
@@ -75,7 +76,9 @@ class Related:
 
 
 class Checks:
-    """Collects facts about staged changes. `resolve` then fills the tables `conflicts` and `edges` of `db`.
+    """Compares row changes with the live tables, and records the results in the SQLite database `db`.
+
+    `resolve` then fills the table `conflicts`, and the table `edges` with the dependencies between changes.
 
     Args:
         locking: Lock the live rows without waiting. Unique keys are then left to the server, which rejects duplicates.
@@ -86,7 +89,10 @@ class Checks:
         db.executescript(_FACTS)
 
     def examine(self, staging: Staging, changes: Sequence[Change]) -> None:
-        """Stage changes of one table and compare them with the live rows. The caller must roll the staging back."""
+        """Load one table's changes into its staging table, and compare them with the live rows.
+
+        The caller must roll back the inserts into the staging table.
+        """
         table = staging.table.definition
         has_old, has_new = any(change.old for change in changes), any(change.new for change in changes)
         if not has_new and not self._locking and self._keys_are_free(staging, changes):
@@ -106,7 +112,11 @@ class Checks:
         self._db.executescript(_RESOLVE)
 
     def _keys_are_free(self, staging: Staging, changes: Sequence[Change]) -> bool:
-        """Return True if deleted rows only need their integer key to be unused, and it is. This avoids staging them."""
+        """Return True if the deleted rows can be reinserted without further checks, which avoids staging them.
+
+        This requires that the table's only relevant constraint is an integer key, and that no live row has any of the
+        deleted key values.
+        """
         table = staging.table.definition
         unique = [part.column for index in table.indexes if index.unique for part in index.parts]
         related = table.parents or any(key.child in self._related.changed for key in table.children)
@@ -194,7 +204,7 @@ class Checks:
             self._record("children", rows, child.name, key)
 
     def _children(self, child: Definition, source: str) -> Iterator[list[list[str]]]:
-        """Yield the live children of the staged rows in pages, because their number is not bounded by the chunk."""
+        """Yield the live rows that reference the staged rows. They are paged, because their number is unbounded."""
         lock = self._lock("SHARE", "c")
         if child.name not in self._related.changed:  # One child is enough for a conflict.
             yield self._server.fields(["id", "'-'"], f"(SELECT DISTINCT -s.{ID} AS id FROM {source}{lock}) found")
@@ -225,7 +235,10 @@ def _value(columns: Sequence[Column]) -> str:
 
 
 def _differing(staging: Staging, columns: Sequence[Column], side: str, join: str = "") -> str:
-    """Return the source of the old (">") or new ("<") images `s` with a value that the change's other image lacks."""
+    """Return FROM and WHERE clauses for the staged images in which `columns` are changed and not NULL.
+
+    `side` is ">" for the old images or "<" for the new images. The selected images have the alias `s`.
+    """
     present = " AND ".join(f"{column.of('s')} IS NOT NULL" for column in columns)
     return (
         f"{staging.sql} s LEFT JOIN {staging.sql} t ON t.{ID} = -s.{ID} {join}"

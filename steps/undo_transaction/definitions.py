@@ -42,7 +42,7 @@ class Column(NamedTuple):
         return f"{alias}.{quoted(self.name)}" if alias else quoted(self.name)
 
     def exact(self, alias: str) -> str:
-        """Return an expression that is equal for two values only if they are identical, regardless of collation."""
+        """Return an SQL expression for comparing the column's values byte by byte, regardless of collation."""
         value = self.of(alias)
         if self.kind in ("enum", "set", "bit"):
             value = f"{value} + 0"
@@ -51,7 +51,7 @@ class Column(NamedTuple):
         return f"CAST({value} AS BINARY)"
 
     def weight(self, alias: str, length: int | None = None) -> str:
-        """Return an expression that is equal for two values if an index on `length` characters treats them as equal."""
+        """Return an SQL expression for comparing the column's values as an index with the prefix `length` does."""
         value = f"LEFT({self.of(alias)}, {length})" if length else self.of(alias)
         if self.collation and self.kind not in ("enum", "set"):
             return f"WEIGHT_STRING({f'RTRIM({value})' if self.pads else value})"
@@ -60,7 +60,7 @@ class Column(NamedTuple):
         return value if length else self.exact(alias)
 
     def shown(self, alias: str) -> str:
-        """Return an expression for the start of the value as text."""
+        """Return an SQL expression that converts the column's value to truncated text for the report."""
         value = self.of(alias)
         if _BINARY.fullmatch(self.kind) or _SPATIAL.fullmatch(self.kind):
             value = f"CONCAT('0x', HEX(LEFT({self.exact(alias) if self.kind == 'vector' else value}, 100)))"
@@ -82,7 +82,7 @@ class Part(NamedTuple):
     def matches(self, alias: str, value: str) -> str:
         """Return the condition that this part of a live row equals `value`."""
         condition = f"{self.of(alias)} = {value}"
-        if self.column and self.column.kind in ("enum", "set"):  # An invalid value and an empty label have equal text.
+        if self.column and self.column.kind in ("enum", "set"):  # An invalid value reads the same as the member ''.
             condition += f" AND {self.of(alias)} + 0 = {value} + 0"
         return condition
 
@@ -98,7 +98,7 @@ class Index(NamedTuple):
 
 
 class ForeignKey(NamedTuple):
-    """A foreign key. `on_delete` and `on_update` say whether the action changes child rows."""
+    """A foreign key. `on_delete` and `on_update` are true if that referential action changes child rows."""
 
     name: str
     child: Name
@@ -114,13 +114,13 @@ class ForeignKey(NamedTuple):
 
 @dataclass(frozen=True)
 class Definition:
-    """A live table.
+    """The definition of a live table.
 
     Attributes:
         key: The primary key, or the unique key that InnoDB uses in its place. None if there is neither.
         parents: The foreign keys of this table.
         children: The foreign keys that reference this table.
-        fingerprint: The result of `read_fingerprint` before the other attributes were read.
+        fingerprint: Detects later DDL (see `read_fingerprint`). It is read before the columns and keys.
     """
 
     name: Name
@@ -151,7 +151,7 @@ def digest(expressions: Sequence[str]) -> str:
 
 
 def read_fingerprint(server: Server, name: Name) -> str:
-    """Return a text that changes if a table is altered, truncated, replaced or referenced by a new foreign key."""
+    """Return a string that changes when a table is altered, truncated, replaced or referenced by a new foreign key."""
     create = re.sub(r" AUTO_INCREMENT=\d+", "", str(server.run(f"SHOW CREATE TABLE {name.sql}")[0][1]))
     file = f"{name.schema}/{name.table}"
     spaces = server.run(
@@ -179,7 +179,7 @@ def read_definition(server: Server, name: Name) -> Definition | None:
             name,
         )
     }
-    # SHOW INDEX lists the keys in the server's order, in which the first suitable unique key replaces a primary key.
+    # SHOW INDEX uses the server's key order. Without a primary key, InnoDB uses the first suitable unique key.
     indexes = tuple(
         Index(index, not int(repeats), tuple(Part(columns.get(row[4]), row[7], _unescaped(row[14])) for row in rows))
         for (repeats, index), rows in groupby(server.run(f"SHOW INDEX FROM {name.sql}"), lambda row: row[1:3])
@@ -216,5 +216,5 @@ def _text(value: str | bytes | bytearray) -> str:
 
 
 def _unescaped(expression: str | bytes | None) -> str:
-    """Remove the extra level of backslashes with which the data dictionary stores an expression."""
+    """Remove the backslash escapes that MySQL's data dictionary adds to the expression of a functional index."""
     return re.sub(r"\\(['\\])", r"\1", _text(expression or ""))

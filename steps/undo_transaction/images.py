@@ -1,4 +1,4 @@
-"""Cuts row events into row images, and builds row events from them. No value is decoded."""
+"""Splits row events into row images, and builds row events from row images, without decoding any column value."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Projection:
         self._plans: dict[bytes, tuple[bytes, list[tuple[int, int, bool]]]] = {}
 
     def read(self, data: bytes, at: int = 0) -> tuple[bytes, int]:
-        """Return the projection of the image at an offset, and the offset after that image."""
+        """Return the selected columns of the row image at offset `at`, and the offset at which that image ends."""
         nulls = data[at : at + self._null_bytes]
         result, runs = self._plans.get(nulls) or self._plan(nulls)
         at += self._null_bytes
@@ -45,14 +45,18 @@ class Projection:
         return result, at
 
     def of_values(self, values: Image) -> bytes:
-        """Return the projection of an image that `read_rows` has split."""
+        """Return the selected columns as a row image, given the column values from `read_rows`."""
         chosen = [values[position] for position in self.positions]
         return bitmap((at for at, value in enumerate(chosen) if value is None), len(chosen) + 1) + b"".join(
             filter(None, chosen)
         )
 
     def _plan(self, nulls: bytes) -> tuple[bytes, list[tuple[int, int, bool]]]:
-        """Return the projected NULL bitmap, and runs of fixed-size values that may end with a variable-size one."""
+        """Return the NULL bitmap of the selected columns, and the byte ranges of an image with the NULL bitmap `nulls`.
+
+        Each range consists of fixed-size values, optionally followed by one variable-size value. It is described by its
+        fixed size, the size of the length prefix, and whether its columns are selected.
+        """
         bits, chosen = int.from_bytes(nulls, "little"), set(self.positions)
         runs: list[tuple[int, int, bool]] = []
         for position, (fixed, prefix) in enumerate(self._widths):
@@ -76,12 +80,12 @@ def packed(number: int) -> bytes:
 
 
 def whole_event(event: Event) -> Event:
-    """Return an event that can be read more than once."""
+    """Load a streamed event completely into memory, so that it can be read more than once."""
     return Event(b"".join([event.data, *event.rest])) if event.rest else event
 
 
 def full_image(values: Image) -> bytes:
-    """Join an image that `read_rows` has split and that has every column."""
+    """Build a binary row image from the column values that `read_rows` returns. Every column must be present."""
     nulls = bitmap((position for position, value in values.items() if value is None), len(values))
     return nulls + b"".join(values[position] or b"" for position in range(len(values)))
 
@@ -122,7 +126,7 @@ class EventWriter:
     def statements(
         self, table_map: bytes, kind: int, size: int, bitmaps: bytes, rows: Iterable[bytes], *, checked: bool = True
     ) -> Iterator[bytes]:
-        """Yield pairs of a table map and a row event.
+        """Encode `rows` as row events, and yield each event with its table map event in front.
 
         Args:
             table_map: The body of the table map event after the table ID.

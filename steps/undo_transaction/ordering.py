@@ -1,4 +1,4 @@
-"""Orders changes so that unique keys and foreign keys hold after each of them, and groups those that form a cycle."""
+"""Orders row changes so that none violates a unique or foreign key, and groups changes with cyclic dependencies."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _FINISHED = -1
 
 
 def order(store: Store) -> None:
-    """Mark the changes that depend on a conflict, and set `level` and `cycle` of the others.
+    """Set the undo order in the columns `level` and `cycle`, and extend each conflict to the changes that depend on it.
 
     A change depends only on changes of lower levels and of its own cycle.
     """
@@ -37,7 +37,7 @@ def order(store: Store) -> None:
 
 
 def _disk_array(stack: ExitStack, folder: Path, size: int) -> memoryview:
-    """Return an array of zeros in a file, so that the kernel can evict it from memory."""
+    """Return a zero-filled array that is backed by a file, so that the kernel can evict its pages from memory."""
     file = stack.enter_context(tempfile.TemporaryFile(dir=folder))  # noqa: SIM115
     file.truncate(4 * size)
     return stack.enter_context(memoryview(stack.enter_context(mmap.mmap(file.fileno(), 0))).cast("i"))

@@ -1,4 +1,4 @@
-"""The result of a plan or a run. Row values appear only in `samples` and `conflicts`, which go only to the report."""
+"""The result of planning or running an undo. Only the samples contain row values, and only the report shows them."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Sample:
 
 @dataclass
 class TableResult:
-    """The planned actions on one table, and the number of them that this attempt has committed."""
+    """The numbers of rows to insert, update and delete in one table. `undone` counts those this attempt committed."""
 
     name: str
     insert: int = 0
@@ -56,7 +56,7 @@ class Result:
     Attributes:
         undone: Rows that this workflow has changed, in all its attempts.
         undone_earlier: Rows that other workflows have restored.
-        undo_gtids: The transactions of all those runs.
+        undo_gtids: The transactions that this workflow and those other workflows committed for the undo.
         problem: The reason for a refusal or a stop.
     """
 
@@ -101,7 +101,7 @@ class Result:
         return f"{changed}{f' and skipped {skipped}' if self.conflicts else ''}."
 
     def summary(self) -> list[str]:
-        """Return the outcome and one line per table. They contain no row values."""
+        """Return summary lines: the overall outcome, then the row counts of each table. They contain no row values."""
         lines = [self.sentence]
         for table in self.tables[:SUMMARY_TABLES]:
             actions = {"insert": table.insert, "update": table.update, "delete": table.delete}

@@ -29,7 +29,7 @@ from steps.undo_transaction.staging import Staging
 from steps.undo_transaction.store import SIZE, Change, Store, chunks
 
 FAILOVER_SECONDS = 180.0
-"""How long temporary failures are retried without a committed batch in between."""
+"""How long to retry after temporary failures. The timeout restarts whenever an attempt has committed a batch."""
 _OVERHEAD_BYTES = 4096
 
 
@@ -56,10 +56,10 @@ def undo(cluster: Cluster, request: Request, folder: Path) -> Result:
 
 
 class _Attempt:
-    """One plan and its batches on one primary.
+    """One attempt to plan and apply the undo on the current primary.
 
     Args:
-        undone: Rows that earlier attempts have changed. They are reported if this one cannot read the binary log.
+        undone: Number of rows that earlier attempts changed. It is reported if this attempt cannot read the binlog.
     """
 
     def __init__(self, cluster: Cluster, request: Request, conflicts: Path, undone: int) -> None:
@@ -152,7 +152,8 @@ class _Attempt:
         checks = Checks(server, store.db, self._related)
         bar = Progress("Checking rows", store.value("SELECT COUNT(*) FROM changes"), "rows")
         for staging in self._stagings:
-            # Known conflicts are checked too, so that no child is restored under a newer row with its parent's key.
+            # Also check changes that already have a conflict. Otherwise a child row could be restored under a newer row
+            # that has reused the key of the original parent.
             for chunk in chunks(store.changes(f"tbl = {staging.table.number}")):
                 server.run("BEGIN")
                 checks.examine(staging, chunk)

@@ -1,4 +1,4 @@
-"""Lets the server convert row images to text for the report."""
+"""Reads sample rows and conflicting keys for the report. MySQL converts the binary row images to text."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Reads the transactions to undo and all later ones. It fills the store, and refuses what cannot be undone exactly."""
+"""Reads the transactions to undo and all later transactions from the binlog, and records the row changes in a `Store`.
+
+Transactions that cannot be undone exactly are refused.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,10 @@ _RowChange = tuple[KeyedImage | None, KeyedImage | None, bytes | None]
 
 
 class Batch(NamedTuple):
-    """A committed batch of an undo. `run` is the name of its progress table, and `undoes` is its parameter `gtid`."""
+    """A committed batch of an undo.
+
+    `run` is the name of the undo's progress table, and `undoes` is the GTID set that the undo was asked to reverse.
+    """
 
     gtid: Gtid
     run: Name
@@ -50,15 +56,15 @@ def read_batch(gtid: Gtid, event: Event, layout: TableMap, checksum_bytes: int) 
 
 
 class Scan:
-    """Follows the rows of the wanted transactions through the log.
+    """Tracks the rows that the transactions to undo (`wanted`) changed, from those transactions to the present.
 
-    An earlier undo of those transactions is merged into their changes, and so is an undo of that undo. A row that it
-    restored then has no net change. This is how a run resumes, and how a commit in doubt is resolved.
+    The changes of an earlier undo of `wanted`, and of any reversal of that undo, are merged in. A row that is already
+    restored therefore has no net change. This lets an interrupted undo resume, even if its last COMMIT was unconfirmed.
 
     Attributes:
         batches: The committed batches that undo the wanted transactions and have not been undone themselves.
         committed: Commit times of the first and last wanted transaction.
-        problems: Reasons to refuse. The scan continues after one, so that `batches` is complete.
+        problems: Reasons to refuse the undo. The scan continues after a problem, so that `batches` is complete.
     """
 
     def __init__(self, server: Server, log: Log, store: Store, wanted: GtidSet) -> None:
@@ -73,7 +79,11 @@ class Scan:
         self.problems: list[Refused] = []
 
     def read(self) -> None:
-        """Read up to a point after the last table definition was read, so that no DDL in between is missed."""
+        """Read the binlog up to the present.
+
+        Each new table's definition is read from the live server, and DDL may have run just before that. To detect such
+        DDL, reading continues until a pass finds no new table.
+        """
         tables = -1
         while tables != len(self._tables):
             tables = len(self._tables)
@@ -132,7 +142,7 @@ class Scan:
                 cannot_undo(f"the binary log reports lost events at {gtid}")
 
     def _add_batch(self, batch: Batch) -> bool:
-        """Record a batch, and return whether it belongs to an undo of the wanted transactions or of such an undo."""
+        """Record a batch and return True if it undoes the requested transactions, or reverses an undo of them."""
         if not self._merged.contains(batch.undoes):
             return False
         self._merged |= GtidSet.of([batch.gtid])
@@ -251,7 +261,10 @@ def _changes(table: Table, columns: tuple[str, ...], rows: list[_RowChange]) -> 
 
 
 def _partial_update(table: Table, row: Row) -> _RowChange:
-    """Return a partial JSON update. Its after image keeps the old documents, and the patch holds their changes."""
+    """Convert a partial JSON update to a before image, an after image and a patch.
+
+    The after image still contains the old JSON documents. The patch contains the changes to those documents.
+    """
     assert row.before is not None and row.after is not None
     after = row.after | {position: row.before[position] for position in row.diffs}
     patch, changed = None, sorted(row.diffs)

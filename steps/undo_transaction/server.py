@@ -17,12 +17,12 @@ from steps.mysql.gtid import GtidSet
 
 SCHEMA = "tiphys"
 WORK_TABLE = re.compile(r"(undo_[0-9a-f]{12})(_\d+)?")
-"""Matches a run's progress table, or with the suffix one of its staging tables."""
+"""Matches the name of an undo's progress table. A name with the numeric suffix belongs to a staging table."""
 WRITER_LOCK = "tiphys.undo"
 STATEMENT_BYTES = 1 << 20
 IDLE_SECONDS = 3600
 INTERRUPTED = frozenset({1836, 4031, 4094})
-"""Errors for read-only mode, an idle session and a change of the primary. They are worth a retry too."""
+"""Additional MySQL errors that are retried: read-only mode, an idle timeout and a change of the primary."""
 
 _SESSION = (
     "sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', innodb_strict_mode = OFF,"
@@ -35,7 +35,7 @@ _SESSION = (
 
 
 def is_permanent(error: Any) -> bool:
-    """Return whether a driver error would occur again in another attempt, and concerns only its statement."""
+    """Return whether MySQL rejected the statement itself, so that a retry would fail with the same error."""
     return refuses_statement(error) and error.errno not in INTERRUPTED
 
 
@@ -47,7 +47,7 @@ class Server:
     """A session on the primary. It holds a user-level lock that protects its work tables from `remove_leftovers`.
 
     Attributes:
-        progress: The table in which each batch records itself. Its rows identify the undo in the binary log.
+        progress: The table into which each batch inserts one row. These rows identify the undo in the binary log.
         transaction_limit: The value of group_replication_transaction_size_limit, or 0 if there is no limit.
     """
 
@@ -70,7 +70,7 @@ class Server:
         return query(self.connection, sql, parameters)
 
     def run_private(self, sql: str | bytes) -> list[tuple[Any, ...]]:
-        """Run a statement that handles row values. MySQL's error message is dropped, because it can quote them."""
+        """Run a statement that handles row values. On failure, hide MySQL's error message, which can include them."""
         import mysql.connector
 
         try:
@@ -83,7 +83,10 @@ class Server:
         return []
 
     def fields(self, expressions: Sequence[str], source: str) -> list[list[str]]:
-        """Select values that contain no comma or semicolon as one string, which the driver reads much faster."""
+        """Select `expressions` from `source` and return the rows as text. No value may contain a comma or semicolon.
+
+        The result is fetched as one concatenated string, which the driver reads much faster than separate rows.
+        """
         joined = ", ',', ".join(f"IFNULL({expression}, '')" for expression in expressions)
         text = self.run_private(f"SELECT CAST(GROUP_CONCAT({joined} SEPARATOR ';') AS CHAR) FROM {source}")[0][0]
         return [row.split(",") for row in text.split(";")] if text else []
@@ -96,7 +99,7 @@ class Server:
         return GtidSet.parse(self.run("SELECT @@global.gtid_executed")[0][0])
 
     def take_over(self, lock: str) -> None:
-        """Acquire a user-level lock. The session of a killed attempt is ended first, so that it cannot commit later."""
+        """Acquire a user-level lock. Kill any session that holds it, so that an earlier attempt cannot commit later."""
         import mysql.connector
 
         if (holder := self.run("SELECT IS_USED_LOCK(%s)", [lock])[0][0]) not in (None, self.id):
@@ -109,7 +112,10 @@ class Server:
             raise Temporary("The session of an earlier undo has not ended yet.")
 
     def create_progress_table(self) -> None:
-        """Replace the work tables of an earlier attempt. A new primary accepts this only after it has caught up."""
+        """Drop the work tables of an earlier attempt, and create the progress table.
+
+        A newly elected primary accepts this DDL only after it has applied its backlog.
+        """
         self.drop_work_tables()
         self.run(f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
         self.run(

@@ -33,7 +33,7 @@ def find_extent(
     Args:
         archives: The histories under the cluster's name, newest first.
         created: Creation time of the cluster.
-        confirmed: The parameter `history`.
+        confirmed: The history ID that the user passed as `history`, or an empty string.
 
     Raises:
         Refused: There is no such history, or `wanted` does not clearly identify transactions in it.
@@ -68,10 +68,10 @@ def find_extent(
 
 
 class Log:
-    """A position in the cluster's history. It starts at the binlog piece with the first wanted transaction.
+    """A cursor over the cluster's transactions. It starts at the archived binlog file with the first one to undo.
 
     Attributes:
-        known: The transactions before the position.
+        known: The transactions before the cursor.
         format_description: The format description event that was read last.
     """
 
@@ -89,7 +89,7 @@ class Log:
                 raise Refused.because([f"{problem}. Use recover-table"])
 
     def read_until(self, executed: GtidSet) -> Transactions:
-        """Yield the transactions after the position, up to at least `executed`."""
+        """Yield the transactions after the cursor, until all of `executed` has been read."""
         if self._pieces:
             archived = self._extent.last.known - self.known
             with closing(open_pieces(self._extent.archive, self._pieces, archived, self._keyring)) as pieces:
@@ -100,7 +100,8 @@ class Log:
         missing = executed - self.known
         if not (remaining := len(missing)):
             return
-        # Skipping the transactions after `executed` would need their GTIDs, so `known` records those that arrive.
+        # The stream can include transactions that are not in `executed`. They cannot be excluded in advance, because
+        # their GTIDs are unknown, so they are added to `known` as they arrive.
         extra = []
         with follow(self._address, self._credentials, self.known) as stream, stream.long_timeout():
             for transaction in stream.reader.transactions():

@@ -1,4 +1,4 @@
-"""Staging tables, through which the server compares row images with live rows.
+"""Loads row images into staging tables, so that MySQL can compare them with the live rows.
 
 Rows are staged inside a transaction that is then rolled back. They are never committed, logged or replicated.
 """
@@ -16,12 +16,12 @@ from steps.undo_transaction.server import SCHEMA, Server
 from steps.undo_transaction.store import Change, Table
 
 ID = "`tiphys change`"
-"""The key of a staging table: a change's ID for its old image, and the negative ID for its new image."""
+"""Primary key of a staging table. It holds the change ID for an old image, and the negated ID for a new image."""
 _BIGINT, _EXACT_BIT_LENGTHS, _VECTOR_DIMENSIONS = b"\x08", b"\1\0", b"\x0d"
 
 
 class Staging:
-    """The staging table of one table. It has the same column types, but no constraints or generated columns."""
+    """A staging table with the column types of one live table, but without its constraints or generated columns."""
 
     def __init__(self, server: Server, writer: EventWriter, table: Table) -> None:
         self._server, self._writer, self.table = server, writer, table
@@ -51,7 +51,7 @@ class Staging:
             self._keys = table.projection(definition.positions(keys))
 
     def load(self, changes: Sequence[Change], *, whole: bool = False) -> None:
-        """Stage the new images, and the key columns of the old images. With `whole`, stage all their columns."""
+        """Insert the new images in full, and only the key columns of the old images unless `whole` is set."""
         self._server.send(self._statements(changes, self._all if whole else self._keys))
 
     def _statements(self, changes: Sequence[Change], old: Projection) -> Iterator[bytes]:
@@ -74,7 +74,7 @@ class Staging:
         """Return the table reference and the condition that join a staged image with the live row of the same key."""
         key = self.table.definition.key
         assert key
-        # The comparison of whole columns lets the server use an index on their prefixes.
+        # Compare whole columns, because MySQL can then use a prefix index.
         parts = (part._replace(length=None) for part in key.parts)
         condition = " AND ".join(part.matches(live, part.of(staged)) for part in parts)
         return f"{self.table.name.sql} {live} ON {condition}"

@@ -1,4 +1,4 @@
-"""The steps of undo-transaction: a preflight that makes the plan, and the undo, which plans again under the lock."""
+"""The steps of undo-transaction. The preflight makes a plan, and the undo step plans again under the cluster lock."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def undo_preflight(
     """Compare the transactions' rows with the live tables, and report what an undo would change."""
     gtids, skip = parse_gtids("gtid", gtid), on_conflict == "skip"
     kube = client.connect(namespace)
-    # An unreadable declaration could hide that the cluster needs approval.
+    # Fail if the cluster's declared labels are unreadable, because they might mark it as production.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
     request = Request(gtids, workflow, False, skip, batch_rows, rows_per_second, history or "", stop_on_sigterm())
     if reasons := lock_refusals(resource, workflow):
@@ -170,7 +170,7 @@ def _undo(kube: Kube, resource: Object, request: Request) -> Result:
 
 
 def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
-    """Write the reports. Return the outputs, or raise them with the error that belongs to the verdict."""
+    """Write the reports and return the outputs. If the undo was refused or is incomplete, raise an error with them."""
     from steps.undo_transaction.report import write_reports
 
     html, data = write_reports(result, namespace, outputs_folder())

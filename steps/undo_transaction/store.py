@@ -39,7 +39,7 @@ class Change(NamedTuple):
         new: The image that the live row must have, or None if the row was deleted.
         patch: The after image of a partial JSON update that must be applied to `new`, with its column bitmap.
         cycle: Identifies changes that depend on each other and must be undone together. 0 for all other changes.
-        key: The key of the old image, if there is one, as a projection.
+        key: The key columns as a row image. They come from `old`, or from `new` if the row was inserted.
     """
 
     id: int
@@ -60,10 +60,11 @@ class Table:
     """A table that the transactions changed.
 
     Attributes:
-        map_body: The logged table map after its table ID.
-        only_deletes: Whether the transactions have only deleted rows so far, so that no row can be known already.
-        written_by_others: Whether another transaction has changed the table since the first of the transactions.
-        interleaved: Whether that happened between two of the transactions. Their old rows may then collide.
+        map_body: The body of the table map event, without the table ID.
+        only_deletes: Whether all changes so far are deletes. A further delete then has no earlier change to merge with.
+        written_by_others: Whether an unrelated transaction changed the table after the first transaction to undo.
+        interleaved: Whether an unrelated transaction changed the table between two transactions to undo. The rows to
+            restore may then have duplicate unique keys.
     """
 
     number: int
@@ -90,7 +91,7 @@ class Table:
         return Projection(self.layout.columns or (), positions)
 
     def same(self, one: bytes | None, other: bytes | None) -> bool:
-        """Return whether two images have the same stored values."""
+        """Return whether two row images are equal, ignoring virtual generated columns."""
         if one is None or other is None or one == other:
             return one == other
         return self._stored.read(one)[0] == self._stored.read(other)[0]
@@ -104,7 +105,7 @@ def open_database(path: Path | str) -> sqlite3.Connection:
 
 
 class Store:
-    """The net changes of the transactions. A row keeps its identity if its key changes."""
+    """The net row changes of the transactions to undo. A row is tracked as the same row if its primary key changes."""
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.db = folder, open_database(folder / "changes.db")
@@ -154,7 +155,7 @@ class Store:
         self._set_touched(table, keys, "?3", "touched IS NULL", gtid)
 
     def untouch(self, table: Table, keys: Iterable[bytes], undone: GtidSet) -> None:
-        """Forget the changes that the transactions `undone` made to rows, because an undo has reversed them."""
+        """Stop treating rows as changed by the transactions in `undone`, because another undo has reversed those."""
         self.db.create_function(
             "undone", 1, lambda gtid: bool(gtid) and " " not in gtid and undone.contains(GtidSet.parse(gtid))
         )
@@ -168,7 +169,7 @@ class Store:
             )
 
     def finish(self) -> None:
-        """Drop the rows that have no net change, and mark those that others have changed as conflicts."""
+        """Drop the rows that have no net change, and mark rows that other transactions have changed as conflicts."""
         self.db.create_function("same", 3, lambda number, old, new: self.tables[number].same(old, new))
         for table in self.tables:
             if not table.only_deletes:
@@ -182,9 +183,10 @@ class Store:
         )
 
     def _join_exchanged(self, table: Table) -> None:
-        """Join two changes if one ends with the old row of the other, because that row needs no undo.
+        """Merge two changes if the new image of one equals the old image of the other, because that row needs no undo.
 
-        This happens after the undo of a cycle, which deletes and inserts rows and so hides their identity.
+        This happens after cyclically dependent changes were undone. Such an undo deletes and reinserts the rows, so the
+        binlog does not show which deleted row corresponds to which inserted row.
         """
         pairs = (
             "FROM changes x CROSS JOIN changes y ON (y.tbl, y.key) = (x.tbl, x.old_key) AND y.id != x.id"

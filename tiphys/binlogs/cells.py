@@ -24,7 +24,7 @@ Value = int | float | str | list[JsonEdit] | None
 
 
 def decode(stored: bytes | None, field: Field, *, partial: bool = False) -> Value:
-    """Return a value of a row image. A value that cannot be decoded with certainty is returned in hexadecimal.
+    """Decode one column value of a row image. Return it in hexadecimal if it cannot be decoded with certainty.
 
     Args:
         partial: Whether `stored` is a partial update of a JSON document.
@@ -39,7 +39,7 @@ def decode(stored: bytes | None, field: Field, *, partial: bool = False) -> Valu
 
 
 def binary_string(stored: bytes, field: Field) -> bytes:
-    """Return a binary string with the trailing zeros of a BINARY column, which the server does not log."""
+    """Return the bytes of a binary string. For a BINARY column, add the trailing zero bytes that the binlog omits."""
     return stored[field.prefix :].ljust(field.max_bytes if field.code == types.CHAR else 0, b"\0")
 
 
@@ -90,7 +90,7 @@ def _string(data: bytes, field: Field) -> str:
 
 
 def _labels(number: int, field: Field) -> int | str:
-    """Return an ENUM or SET value, or its number if the column's values are unknown."""
+    """Return an ENUM or SET value as text, or as a number if the column's list of members is unknown."""
     labels = field.labels
     if field.code == types.ENUM:
         return ("", *labels)[number] if labels and number <= len(labels) else number

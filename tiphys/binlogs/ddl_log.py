@@ -23,7 +23,7 @@ _MAX_PIECES_AHEAD = 256
 
 
 class Place(NamedTuple):
-    """A transaction with the number of its piece and its position in that piece."""
+    """The location of a transaction: the number of its archived binlog file (piece), and its index in that file."""
 
     piece: int
     position: int
@@ -36,7 +36,7 @@ class Ddl(NamedTuple):
 
 
 class Stretch(NamedTuple):
-    """The DDL of one piece.
+    """The DDL statements in one piece (one archived binlog file).
 
     Attributes:
         known: All transactions up to the end of the piece, or None if its manifest is damaged.
@@ -49,14 +49,14 @@ class Stretch(NamedTuple):
 
 
 class DdlLog:
-    """Caches the DDL of the pieces that have been read."""
+    """Reads DDL statements from archived binlog files on demand, and caches them."""
 
     def __init__(self, extent: Extent, keyring_for: Callable[[Piece], Keyring | None]) -> None:
         self.extent, self._keyring_for = extent, keyring_for
         self._stretches: dict[int, Stretch] = {}
 
     def before(self, place: Place) -> Iterator[Stretch]:
-        """Yield the DDL before a transaction, newest first, and finally the unarchived start of the history."""
+        """Yield the DDL before a transaction, newest first. The last item stands for everything before the archive."""
         for stretch in self._read(range(place.piece, self.extent.first.number - 1, -1)):
             yield stretch._replace(statements=[ddl for ddl in reversed(stretch.statements) if ddl.place < place])
         yield Stretch(self.extent.first.before, [], "the archive does not reach back to its CREATE TABLE")
@@ -88,7 +88,7 @@ class DdlLog:
             return Stretch(piece.known, [], "a damaged part of the archive may contain DDL")
 
     def _may_have_ddl(self, item: Fetched) -> bool:
-        """Search the bytes of a piece for DDL keywords, which is much faster than parsing its events."""
+        """Search an archived binlog file for DDL keywords, which is much faster than parsing its events."""
         with open_file(self.extent.archive.bucket, item.piece, self._keyring_for(item.piece), item.content) as file:
             text = b""
             while chunk := file.read(CHUNK_BYTES):

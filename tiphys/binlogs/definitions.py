@@ -1,8 +1,8 @@
 """Finds the definition that a table had at the time of a transaction, to name the columns of its row events.
 
-The first choice is the newest earlier backup or CREATE TABLE statement, with all DDL since then applied. The second is
-a later backup or the live server, if no DDL has changed the table in between. A definition is used only if the archive
-is complete between its source and the transaction, and if it matches the table map.
+The preferred source is the last backup or CREATE TABLE statement before the transaction, with the later DDL applied.
+The fallback is a later backup or the live server, if no DDL has changed the table in between. A definition must match
+the table map event, and the archive must have no gap between the definition's source and the transaction.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class _Unknown(Exception):
 
 
 class _Known(NamedTuple):
-    """A definition, its source, and an upper bound on the hidden columns of its functional indexes."""
+    """A table definition, where it was found, and the most hidden columns that its functional indexes can add."""
 
     definition: Definition
     source: str
@@ -51,7 +51,7 @@ class Definitions:
         self._in_backups: dict[tuple[str, Name], _Known | None] = {}
 
     def layout(self, name: Name, logged: Layout, place: Place) -> Layout:
-        """Return the layout of a table map with column names, or with the reason why they are unknown."""
+        """Add column names to the layout from a table map event. If the names are unknown, set `problem` instead."""
         if logged.source:
             return logged
         problems = []
@@ -60,7 +60,7 @@ class Definitions:
                 if known := find(name, place):
                     if layout := named_layout(logged, *known):
                         return layout
-                    # The table was changed without being logged, so no other source can be trusted either.
+                    # The table was altered outside the binlog, so the other sources cannot be trusted either.
                     problems.append(f"the definition from {known.source} does not match the logged column types")
                     break
             except (_Unknown, StepError, ToolError) as error:
@@ -79,7 +79,10 @@ class Definitions:
         return [(item, gtids_of(item)) for item in backups if belongs_to(replace(item, include=()), archive.history)]
 
     def _earlier(self, name: Name, place: Place) -> _Known | None:
-        """Walk back to the table's origin, then apply the DDL on the way. Return None if the table did not exist."""
+        """Return a table's definition at `place`, or None if the table did not exist then.
+
+        Search backwards for a backup or a CREATE TABLE statement, then apply the later DDL to that definition.
+        """
         backups = [item for item in self._backups if place.gtid not in item[1]]
         later: list[tuple[Ddl, Statement]] = []
         for known, ddl, problem in self._steps_back(place):
@@ -106,7 +109,10 @@ class Definitions:
         return self._applied(None, later)
 
     def _steps_back(self, place: Place) -> Iterator[tuple[GtidSet | None, Ddl | None, str]]:
-        """Yield each step back with the transactions that a backup must contain to make that step unnecessary."""
+        """Walk backwards through the archive, and yield (GTIDs, DDL statement, problem) for each file and statement.
+
+        The search can stop at an item if a backup contains its GTIDs.
+        """
         for stretch in self._log.before(place):
             yield stretch.known, None, stretch.problem
             yield from ((GtidSet.of([ddl.place.gtid]), ddl, "") for ddl in stretch.statements)
@@ -173,7 +179,7 @@ class Definitions:
 
 
 def _concerning(ddl: Ddl, name: Name) -> Statement | None:
-    """Return a statement if it can create, remove, rename or change a table."""
+    """Return the parsed statement if it may create, drop, rename or alter the table `name`, and otherwise None."""
     query = ddl.query
     statement = parse(query.readable, query.schema, query.sql_mode)
     if statement.verb not in ("CREATE", "ALTER", "DROP", "RENAME") or "TEMPORARY" in statement.modifiers:
@@ -187,13 +193,13 @@ def _concerning(ddl: Ddl, name: Name) -> Statement | None:
         names = list(filter(None, [*statement.names, statement.new_name])) if statement.kind == "TABLE" else []
     if name in names:
         return statement
-    if name.sql.lower() in (other.sql.lower() for other in names):  # This depends on lower_case_table_names.
+    if name.sql.lower() in (other.sql.lower() for other in names):  # lower_case_table_names is unknown here.
         raise _Unknown(f"{ddl.place.gtid} changes a table whose name differs only in case")
     return None
 
 
 def _name_before(statement: Statement, name: Name) -> Name | None:
-    """Return the name that a table had before a rename, or None if no table has this name afterwards."""
+    """Return the previous name of the table that is called `name` after a rename, or None if there is no such table."""
     names = [*statement.names, *filter(None, [statement.new_name])]
     for old, new in reversed(list(zip(names[::2], names[1::2], strict=False))):
         if name == new:

@@ -1,4 +1,4 @@
-"""Selects changes by the options --table and --kind."""
+"""Filters changes by the options `--table` and `--kind`."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _KINDS = (*ROW_KINDS, "ddl", "dml", "create", "alter", "drop", "truncate", "rena
 
 
 def parse_kinds(values: Sequence[str]) -> frozenset[str]:
-    """Return the kinds in the values of --kind, which may be lists, plurals or in uppercase."""
+    """Parse the values of `--kind`. Lists, plurals and uppercase are accepted."""
     kinds: set[str] = set()
     for word in re.split(r"[\s,|]+", " ".join(values).strip(" ,")) if values else ():
         if (kind := word.lower().removesuffix("s")) not in _KINDS:
@@ -27,7 +27,7 @@ def parse_kinds(values: Sequence[str]) -> frozenset[str]:
 
 
 class ChangeFilter:
-    """Contains the changes that match any of the table patterns and any of the kinds. An empty list matches all."""
+    """A filter that a change passes if it matches any table pattern and any kind. An empty list matches everything."""
 
     def __init__(self, tables: Sequence[str] = (), kinds: frozenset[str] = frozenset()) -> None:
         self._patterns, self._kinds = [NamePattern(text.lower()) for text in tables], kinds
@@ -41,7 +41,7 @@ class ChangeFilter:
     def has_table(self, change: Change) -> bool:
         kind, name = change
         if self._patterns and name.schema and not name.table and kind != "drop":
-            # Of the statements on a schema, only DROP changes its tables. The others need a pattern such as shop.*.
+            # DROP SCHEMA affects every table in the schema. Other schema statements match only patterns like `shop.*`.
             return any(pattern.has_table(name.schema.lower(), "") for pattern in self._patterns)
         return not self._patterns or any(map(name.matches, self._patterns))
 

@@ -1,4 +1,4 @@
-"""Matches rows against the values of --key."""
+"""Matches rows against the values of `--key`."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class UnusableKey(Exception):
 
 
 class KeyFilter:
-    """Matches the rows of one table layout that have any of the keys, before or after the change.
+    """Matches the rows of one table whose before or after image has any of the `--key` values.
 
     A key is the value of the primary key, with commas between the values of a composite key, or COLUMN=VALUE pairs.
 
@@ -40,7 +40,7 @@ class KeyFilter:
         self._keys = [{at: _test(text, layout.fields[at]) for at, text in _values(key, layout).items()} for key in keys]
 
     def matches(self, row: Row) -> bool:
-        """Return whether a row has a key. Raise UnusableKey if a minimal row image lacks one of its columns."""
+        """Return whether a row matches any key. Raise UnusableKey if a minimal row image lacks a column to compare."""
         before = row.before or {}
         after = before | (row.after or {})  # A minimal after image omits unchanged columns.
         for key in self._keys:
@@ -112,7 +112,7 @@ def _test(text: str, field: Field) -> _Test:
 
 
 def _binary_readings(text: str) -> list[bytes]:
-    """Return the bytes that a text can stand for: itself, hexadecimal digits, or a UUID in either byte order."""
+    """Return the bytes that `text` can mean: literal text, hexadecimal digits, or a UUID in either byte order."""
     readings = [text.encode(errors="surrogateescape")]
     if match := _HEXADECIMAL.fullmatch(text.strip("{}").replace("-", "")):
         readings.append(data := bytes.fromhex(match[1]))
@@ -122,7 +122,11 @@ def _binary_readings(text: str) -> list[bytes]:
 
 
 def _comparable(text: str, field: Field) -> str:
-    """Normalize a time, or approximate the column's collation by ignoring case, accents and trailing spaces."""
+    """Normalize a value for comparison.
+
+    Times get a uniform format. For strings, case, accents and trailing spaces are removed as far as needed to
+    approximate the column's collation.
+    """
     if field.code in (types.TIME, types.DATETIME, types.TIMESTAMP):
         text = text.removesuffix(UTC_SUFFIX).replace("T", " ")
         return (text.rstrip("0").rstrip(".") if "." in text else text).removesuffix(" 00:00:00")

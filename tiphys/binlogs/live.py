@@ -46,7 +46,7 @@ class LiveServer:
 
     @staticmethod
     def wait_until_archived(archive: Archive, executed: GtidSet) -> Extent:
-        """Return the archive's extent when it contains `executed`, or after a short wait."""
+        """Wait up to CATCH_UP_SECONDS for the archive to contain `executed`. Return its extent even after a timeout."""
         for _ in poll(CATCH_UP_SECONDS, interval=1):
             if archive.extent().last.known.contains(executed):
                 break

@@ -57,7 +57,7 @@ def no_archive(bucket: Bucket, namespace: str, cluster: str) -> ToolError:
 class ArchiveReader:
     """Reads all binlog histories that are archived under one cluster name.
 
-    Damaged pieces of the archive are skipped, so that the rest can still be searched.
+    Damaged files in the archive are skipped, so that the rest can still be searched.
 
     Attributes:
         end: The latest time that the archive covers.
@@ -90,7 +90,10 @@ class ArchiveReader:
         return warnings
 
     def search(self, window: Window, found: Callable[[Summary], None], rows: RowSearch | None = None) -> None:
-        """Call `found` with each transaction in a time range, in commit order, after `rows` has seen its rows."""
+        """Call `found` with the summary of each transaction in a time range, in commit order.
+
+        If `rows` is given, it receives each transaction's row events before `found` is called.
+        """
         expected = None
         for archive, (piece, content) in self._pieces(window):
             keyring, history = self._keyring_for(piece), archive.history.id
@@ -148,7 +151,7 @@ class ArchiveReader:
         )
 
     def export(self, window: Window, folder: Path) -> list[Piece]:
-        """Write the pieces that overlap a period as binary log files, whose names sort in commit order.
+        """Write the archived binlog files that overlap a time range to `folder`, with names that sort in commit order.
 
         Raises:
             ToolError: The folder is not empty or not writable. No exported files are left in it.
@@ -192,7 +195,7 @@ class ArchiveReader:
             return bool(piece.first_commit and piece.first_commit <= window.end and piece.newest >= window.begin)
 
         for extent in self._overlapping(window):
-            # Start one archive piece earlier to report damaged manifests, which `find` skips.
+            # Start one archived file earlier, so that a damaged manifest that `find` skipped is still reported.
             first = max(extent.find(lambda piece: piece.newest >= window.begin) - 1, extent.first.number)
             last = min(extent.find(lambda piece: piece.newest > window.end), extent.last.number)
             numbers, quiet = range(first, last + 1), not sys.stderr.isatty()

@@ -14,7 +14,7 @@ from tiphys.binlogs.text import COLUMNS, wrap
 
 
 class Remedy(NamedTuple):
-    """An instruction, and the words of its command, quoted for a shell. An option and its value are one word."""
+    """A suggested command and its description. `words` are shell-quoted, and an option with its value is one word."""
 
     text: str
     words: list[str]
@@ -46,10 +46,12 @@ def remedies(
     *,
     with_fallback: bool = False,
 ) -> list[Remedy]:
-    """Return the matching commands. For several transactions, they have placeholders for the values that differ.
+    """Return the `recover-table` and `undo-transaction` commands that can repair the transactions.
+
+    For several transactions, the commands have placeholders for the GTID and for table names that differ.
 
     Args:
-        with_fallback: Whether to add the command for the case that undo-transaction refuses a single transaction.
+        with_fallback: Whether to add a `recover-table` command to use if `undo-transaction` refuses the transaction.
     """
     gtid = str(summaries[0].gtid) if len(summaries) == 1 else "GTID"
     subject = "this transaction" if len(summaries) == 1 else "a transaction"

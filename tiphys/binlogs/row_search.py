@@ -1,4 +1,4 @@
-"""Reads the rows of transactions for `tiphys binlogs show` and for --key."""
+"""Reads the rows of transactions for `tiphys binlogs show` and for the option `--key`."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class RowSearch:
 
     Attributes:
         matched: The number of selected rows.
-        hits: The changes of the current transaction that have a selected row.
+        hits: The tables and kinds of change for which the current transaction has a selected row.
         unchecked: For each table whose rows could not be compared with the keys, the reason.
     """
 
@@ -54,7 +54,7 @@ class RowSearch:
     _current: tuple[LayoutFinder, Place] | None = None
 
     def begin(self, find: LayoutFinder, place: Place) -> None:
-        """Start a transaction."""
+        """Prepare for the row events of the next transaction, which is at `place` in the archive."""
         self._current, self.hits = (find, place), set()
 
     def forget_layouts(self) -> None:
@@ -66,7 +66,7 @@ class RowSearch:
         return change in self.wanted and (self.limit > 0 or change not in self.hits)
 
     def add(self, event: Event, table_map: Event, table: TableMap, checksum_bytes: int, count: int | None) -> None:
-        """Select from the `count` rows of a row event."""
+        """Collect the matching rows of a row event. `count` is its number of rows, or None if it cannot be parsed."""
         change = Change(ROW_EVENTS[event.type], Name(table.schema, table.table))
         if count is None:
             self.unchecked[change.name] = "it has a column of an unknown type. Use `tiphys binlogs export`."
@@ -93,7 +93,7 @@ class RowSearch:
             assert self._current
             find, place = self._current
             layout, keys = logged_layout(data, table), None
-            if self.limit or not all(re.match(r"@\d+=", key) for key in self.keys):  # Positions need no names.
+            if self.limit or not all(re.match(r"@\d+=", key) for key in self.keys):  # Keys like @1=5 need no names.
                 layout = find(name, layout, place)
             try:
                 keys = KeyFilter(self.keys, layout) if self.keys else None

@@ -25,7 +25,10 @@ from tiphys.binlogs.summary import Change, Summary
 _MOST_HARMFUL_FIRST = ("drop", "truncate", "delete", "update", "alter", "rename")
 _UNUSUAL_ONE_IN = 20
 _MAX_SHAPES = 1000
-"""The number of shapes that are tracked for each change. If there are more, a rare shape means nothing."""
+"""Maximum number of transaction shapes (see the module docstring) to track per table and kind of change.
+
+With more shapes than this, a rare shape is no longer a sign of a mistake.
+"""
 _EXACT_ROWS = 16
 _LITERALS = re.compile(r"""(?:(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|/\*.*?\*/|-?\b\d[\w.]*|NULL\b)[\s,()]*)+""")
 T = TypeVar("T")
@@ -48,13 +51,14 @@ class _Entry(NamedTuple):
 
 
 class Shortlist:
-    """Keeps the `limit` highest-ranked transactions for each change, regardless of how many are added.
+    """Keeps the `limit` highest-ranked transactions per table and kind of change, however many are added.
 
     Args:
         moment: Among transactions of equal size, those closest to this time are preferred.
         tables: Patterns of the tables to include. If empty, all tables are included.
         kinds: The kinds of change to include. If empty, all kinds are included.
-        only_unusual: Whether to show only unusual transactions, and those of a change that occurs at most twice.
+        only_unusual: Whether to show only unusual transactions. A transaction is also shown if its kind of change
+            occurs at most twice for its table.
 
     Attributes:
         matched: Number of transactions that changed an included table.
@@ -79,7 +83,7 @@ class Shortlist:
         self.names: dict[Name, bool] = {}
 
     def add(self, summary: Summary, only: Collection[Change] | None = None) -> None:
-        """Add a transaction. If `only` is given, its other changes are ignored."""
+        """Add a transaction. If `only` is given, ignore the transaction's changes that are not in `only`."""
         changes = self._wanted_changes(summary)
         if only is not None:
             changes = {change: rows for change, rows in changes.items() if change in only}
@@ -95,7 +99,7 @@ class Shortlist:
                 self._keep(self._examples[change, shape], entry)
 
     def rarity(self, summary: Summary, change: Change) -> tuple[int, int] | None:
-        """If a change is unusual, return the number of transactions with its shape and the number with any shape."""
+        """Return (similar transactions, all transactions with this change) if this one is unusual, otherwise None."""
         alike, total = self._shapes[change][_shape(summary, change)], self._counts[change]
         return (alike, total) if 0 < alike * _UNUSUAL_ONE_IN <= total else None
 

@@ -24,7 +24,7 @@ _CREDENTIAL_TABLES = ("user", "password_history", "servers", "slave_master_info"
 
 
 def holds_credentials(name: Name) -> bool:
-    """Return whether the server stores passwords or their hashes in a table."""
+    """Return whether a table is one of the system tables in which MySQL stores passwords or password hashes."""
     return name.schema == "mysql" and name.table in _CREDENTIAL_TABLES
 
 
@@ -33,7 +33,7 @@ def without_hashes(text: str) -> str:
 
 
 def damaged_tables(sql: str, default_schema: str) -> list[Name]:
-    """Return the tables, or the schema, whose earlier state a statement destroys."""
+    """Return the tables that a statement drops, truncates, alters or renames, or the schema that it drops."""
     statement = parse(sql, default_schema)
     if statement.verb == "RENAME" and statement.kind == "TABLE":
         pairs = list(zip(statement.names[::2], statement.names[1::2], strict=False))
@@ -44,7 +44,10 @@ def damaged_tables(sql: str, default_schema: str) -> list[Name]:
 
 
 def without_credentials(sql: str) -> str:
-    """Truncate a statement at its first password or hash, because the end of that literal depends on the SQL mode."""
+    """Redact a statement from its first password or hash onward.
+
+    The rest of the statement is removed too, because the end of a string literal depends on the SQL mode.
+    """
     return without_hashes(_CREDENTIALS.sub(rf"\1 {REDACTED}", sql))
 
 

@@ -34,7 +34,7 @@ class Summary:
     Attributes:
         changes: The row count of each change, or None for a statement or if the rows could not be counted.
         statement: The logged statements without credentials. Long text is truncated and ends with an ellipsis.
-        damaged: The tables, or the schema, whose earlier state the DDL destroys.
+        damaged: The tables that the transaction drops, truncates, alters or renames, or the schema that it drops.
         incomplete: Whether a row image lacks columns.
         updated: For each updated table, the positions of the columns that changed in its first row.
     """
@@ -60,7 +60,7 @@ class RowConsumer(Protocol):
 def summarize(
     transaction: Transaction, reader: BinlogReader, history: str, consumer: RowConsumer | None = None
 ) -> Summary:
-    """Read the events of the transaction that `reader` has just yielded."""
+    """Summarize a transaction by consuming its events. It must be the one that `reader` yielded last."""
     summary, checksum_bytes = Summary(transaction.gtid, transaction.committed, history), reader.checksum_bytes
     tables: dict[bytes, tuple[Event, TableMap]] = {}
     encoding = "utf-8"

@@ -22,7 +22,7 @@ NUMBERS = INTEGERS | {FLOAT, DOUBLE, YEAR, DECIMAL}
 STRINGS = frozenset({VARCHAR, BLOB, CHAR})
 _SIGNEDNESS, _CHARSETS, _NAMES, _SET_VALUES, _ENUM_VALUES, _KEY, _PREFIX_KEY, _LABEL_CHARSETS = 1, 2, 4, 5, 6, 8, 9, 10
 _HIDDEN = "!hidden!"
-"""The start of the name of a column that the server adds for a functional index."""
+"""Name prefix of the hidden columns that MySQL adds for functional indexes."""
 
 
 @dataclass(frozen=True)
@@ -31,8 +31,8 @@ class Field:
 
     Attributes:
         name: The column's name, or its position such as @1 if the name is unknown.
-        code: The type code, with the real codes for ENUM and SET.
-        prefix: Number of bytes before the value that hold its length.
+        code: MySQL's type code. The binlog records ENUM and SET columns as STRING, but here they have their own codes.
+        prefix: Size of the value's length prefix, in bytes.
         labels: The values of an ENUM or SET, or empty if they are unknown.
     """
 
@@ -58,7 +58,7 @@ class Layout:
 
     Attributes:
         key: Positions of the columns that identify a row, or empty if there are none or they are unknown.
-        source: The origin of the names, or an empty string if they are unknown.
+        source: Where the column names were found, or an empty string if they are unknown.
         problem: The reason why the names are unknown.
     """
 
@@ -69,7 +69,7 @@ class Layout:
 
 
 def logged_layout(event_data: bytes, table: TableMap) -> Layout:
-    """Return what a table map event, without its checksum, says about its columns."""
+    """Return the column layout that a table map event records. `event_data` must not include the checksum."""
     at = TABLE_ID.stop + 2
     for terminator in (1, 1, 0, 0):
         length, at = packed_integer(event_data, at)
@@ -112,7 +112,7 @@ def logged_layout(event_data: bytes, table: TableMap) -> Layout:
 
 
 def named_layout(logged: Layout, definition: Definition, source: str, max_hidden: int = 0) -> Layout | None:
-    """Add the names, ENUM and SET values and key of a definition. Return None if it does not match the table map.
+    """Add column names, ENUM and SET members and the key from `definition`. Return None if it does not fit `logged`.
 
     Args:
         max_hidden: The number of hidden columns that functional indexes may have added at the end.
@@ -142,7 +142,10 @@ def _fits(field: Field, column: Column) -> bool:
 
 
 def _collations(extra: dict[int, bytes], kind: int, positions: Sequence[int]) -> dict[int, int]:
-    """Read collations, which are logged either as a default with exceptions (`kind`) or for each column."""
+    """Return the collation ID of each column position, from a table map's optional metadata.
+
+    The metadata field `kind` has a default with exceptions. Alternatively, the field `kind + 1` lists every column.
+    """
     if kind not in extra:
         return dict(zip(positions, _integers(extra.get(kind + 1, b"")), strict=False))
     default, *pairs = _integers(extra[kind])

@@ -29,7 +29,7 @@ def printable(text: str) -> str:
 
 
 def quoted_lines(sql: str) -> list[str]:
-    """Return a statement as lines that start with a bar. Words that are too long for a line are split."""
+    """Wrap a statement into lines that are prefixed with `|`. Words that are too long for a line are split."""
     bar = "    | "
     lines = (line.removeprefix(bar) for line in wrap(sql, bar, bar))
     return [bar + part for line in lines for part in chop_cells(line, COLUMNS - len(bar))]

@@ -1,4 +1,4 @@
-"""Finds the tables that a recovery of only some tables depends on."""
+"""Supports recovering selected tables: limits the restore to them, and finds other tables that the replay needs."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from steps.dumps.server_schema import SYSTEM_SCHEMAS
 
 
 def narrowed(dump: RestorePlan, only: Collection[Name]) -> RestorePlan:
-    """Return the plan that loads only these tables, or the whole dump if there are none.
+    """Return a restore plan that loads only the tables in `only`, or the whole dump if `only` is empty.
 
     All schemas are created, because a table that is created later gets its schema's character set.
     """
@@ -30,7 +30,7 @@ def narrowed(dump: RestorePlan, only: Collection[Name]) -> RestorePlan:
 
 
 class Dependencies:
-    """Collects the foreign keys that the loaded tables have at any time during a replay with `only`."""
+    """Finds the additional tables that a partial recovery needs, by tracking foreign keys throughout the replay."""
 
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
@@ -51,8 +51,9 @@ class Dependencies:
     def lacking(self) -> set[Name]:
         """Return the tables that must be added to `only`. The added tables may need further ones.
 
-        These are the tables that a loaded table is derived from, and the parents of a table with a conflict. An
-        unlogged update can also cascade through a parent whose own keys are unknown, without any conflict.
+        The result has the tables that a loaded table is derived from, and the foreign key parents of each table with a
+        conflict. If the binlog omits the cascades of any update, it also has the parents of all keys with an ON UPDATE
+        action. A cascade can pass through such a parent undetected, because the parent's own foreign keys are unknown.
         """
         if not self._catalog.only:
             return set()
