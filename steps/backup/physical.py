@@ -45,7 +45,8 @@ class PhysicalOptions:
         rate_limit: Maximum MB per second while the files are copied, or 0 for no limit.
         settings: The primary's settings, or None to record those of the donor.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
-        enabled_events: Events that are enabled on the primary. A secondary's files do not show this.
+        enabled_events: Scheduled events that are enabled on the primary. They are recorded separately, because a
+            secondary's data files do not show which events are enabled.
     """
 
     name: str
@@ -74,7 +75,9 @@ def require_key(keyring: Keyring | None, namespace: str) -> Keyring:
 
 
 def write_physical_backup(bucket: Bucket, credentials: Credentials, options: PhysicalOptions) -> Manifest:
-    """Record a clone of the donor. After a failure, the donor's session is ended first, and then the files are deleted.
+    """Store a clone of the donor as a backup, and return the backup's manifest.
+
+    After a failure, the clone session on the donor is ended first, and then the uploaded files are deleted.
 
     Raises:
         Refused: The server cannot be cloned, or the copy would be incomplete.
@@ -97,7 +100,8 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
     except ObjectExists as error:
         raise Temporary(taken) from error
     try:
-        # A dump of another namespace claims a different file, so each writer must also look for the other's.
+        # A dump with the same name from another namespace reserves that name with a different placeholder file.
+        # Both writers can therefore get this far, and each must check for the other's file.
         if len(bucket.keys(prefix)) > 1:
             raise Temporary(taken)
         writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps({NAMESPACE_FIELD: options.namespace}))
@@ -157,7 +161,7 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
         with lock:
             bar.total = max(1, sum(state.estimate for state in recorder.stages.copy().values()))
             bar.advance(size)
-        if stage == Stage.FILE_COPY:  # In later stages, the donor archives redo and delays some DDL.
+        if stage == Stage.FILE_COPY:  # Later stages are not throttled, as the donor then archives redo and delays DDL.
             limiter.acquire(size)
 
     @contextmanager

@@ -1,4 +1,4 @@
-"""The release-donor step, which ends the clone session of a physical backup whose pod was killed or lost."""
+"""The `release-donor` step, which ends the clone session left on a server when a backup's pod is killed or lost."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ def release_donor(namespace: str, cluster: str) -> ReleaseDonorOutputs:
 
 
 def release(address: str, credentials: Credentials, pod: str) -> bool:
-    """End an abandoned session on one server. Return whether there was one."""
+    """End an abandoned clone session on one server. Return whether there was one."""
     with session(address, SERVER_PORT, credentials, what=pod) as connection:
-        # If the step's node was lost, the backup seems to be running until its monitoring session times out.
+        # If the backup pod's node was lost, the backup seems to be running until its monitoring session times out.
         for _ in poll(MONITOR_TIMEOUT_SECONDS + 10, interval=0.5):
             if abandoned := abandoned_session(connection):
                 end_session(connection, abandoned, pod)

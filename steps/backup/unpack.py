@@ -1,4 +1,4 @@
-"""The unpack-backup step, which turns a physical backup into a data directory. It does not use Kubernetes."""
+"""The `unpack-backup` step, which turns a physical backup into a data directory. It does not use Kubernetes."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """A server that acts as the donor for ``CLONE INSTANCE`` and sends a stored physical backup.
 
-It accepts only TLS connections that know its password. It keeps no state that a recipient cannot supply, so a new donor
-with the same address and password continues an interrupted clone.
+Clients must use TLS and the donor's password. A recipient reports its own progress when it reconnects, so a new donor
+with the same address and password can continue an interrupted clone.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from steps.physical.stored import PARAMETERS, PhysicalBackup
 
 PORT = source_server.PORT
 IDLE_SECONDS = 3600.0
-"""Time for which a recipient may be silent, for example while it drops its old data or flushes the new files."""
+"""Idle timeout for a recipient, which may be silent while it drops its old data or flushes the new files."""
 
 _INTERNAL_ERROR = 1815
 _COM_QUIT, _COM_QUERY = b"\x01", b"\x03"
@@ -40,9 +40,9 @@ class Donor(ThreadingTCPServer):
     Attributes:
         credentials: The account that recipients must use.
         total: Uncompressed size of the data, in bytes.
-        completed: Number of recipients that have received the whole backup. They restart afterwards.
-        failure: The reason why the backup could not be read, such as `DamagedObject`, or `Temporary` if S3 is
-            unavailable. After `Temporary`, the recipient reconnects, and the donor clears this if it can continue.
+        completed: Number of recipients that have received the whole backup. A recipient restarts after its clone.
+        failure: The error that occurred while reading the backup, such as `DamagedObject`, or `Temporary` if S3 is
+            unavailable. A `Temporary` error is cleared when the recipient reconnects.
         recipient_error: The MySQL error number with which a recipient last gave up, or 0.
     """
 
@@ -65,7 +65,7 @@ class Donor(ThreadingTCPServer):
 
     @property
     def sent(self) -> int:
-        """The part of `total` that the most recent recipient has been sent."""
+        """The number of bytes, out of `total`, that have been sent to the most recent recipient."""
         return next((playback.sent for playback in reversed(self.playbacks.copy().values())), 0)
 
     @property
@@ -97,12 +97,14 @@ class Donor(ThreadingTCPServer):
 def serve(
     backup: PhysicalBackup, host: str, port: int = PORT, credentials: Credentials | None = None
 ) -> Iterator[Donor]:
-    """Serve a backup on a local address until the block ends. The caller should hold a lease on the backup.
+    """Serve a backup on a local address for the duration of the `with` block.
+
+    The caller should hold a lease on the backup, so that it is not pruned in the meantime.
 
     Args:
         port: The port, or 0 for any free one.
-        credentials: The credentials of an earlier donor whose clone is to continue. By default, a new password is
-            generated, which is valid only for this donor.
+        credentials: To resume an interrupted clone, the credentials of the donor that started it. By default, a new
+            password is generated, which is valid only for this donor.
 
     Raises:
         DamagedObject: An object is missing or has the wrong size.
@@ -120,7 +122,7 @@ def serve(
 
 
 class _Session(source_server._Session):
-    """A connection to the donor. The login is that of the binlog source."""
+    """A client's connection to the donor. It inherits the login handshake from the server that serves binlogs."""
 
     server: Donor  # type: ignore[assignment]
 
@@ -141,7 +143,7 @@ class _Session(source_server._Session):
                 self._send(*(self._plugins() if is_plugins else [_OK]))
 
     def _plugins(self) -> list[bytes]:
-        """Answer SHOW PLUGINS, with which Oracle's operator checks a donor."""
+        """Return the result set of SHOW PLUGINS, which Oracle's operator runs to check a donor."""
 
         def text(value: str | None) -> bytes:
             return b"\xfb" if value is None else bytes([len(value.encode())]) + value.encode()
@@ -161,13 +163,13 @@ class _Session(source_server._Session):
             while (request := link.receive())[0] != Request.EXIT:
                 self._dispatch(link, request[0], request[1:])
                 link.send(bytes([Response.COMPLETE]))
-            if self._playback:  # The other connections would wait for this one.
+            if self._playback:  # Otherwise the recipient's other connections would keep waiting for this one.
                 self._playback.cancel()
             link.send(bytes([Response.COMPLETE]))
         except Exception as error:
             if not isinstance(error, OSError | CloneError):
                 self.server.failure = error
-            # A recipient retries after a closed connection, which helps only if the cause is temporary.
+            # A recipient retries if the connection just closes, so send it an error unless the cause is temporary.
             cause = error if isinstance(error, CloneError) else self.server.failure
             if self._playback:
                 self._playback.cancel()
@@ -179,7 +181,7 @@ class _Session(source_server._Session):
             self.server.links.discard(link)
 
     def _end_politely(self, link: Link) -> None:
-        """Wait for the recipient to leave, because closing the connection first could discard the error."""
+        """Wait for the recipient's EXIT request. Closing the connection sooner could discard the error sent to it."""
         self.request.settimeout(source_server.LOGIN_SECONDS)
         while link.receive()[0] != Request.EXIT:
             link.send(bytes([Response.COMPLETE]))

@@ -1,8 +1,11 @@
 """Identifies and ends the session through which a backup reads its donor.
 
-If a recipient disappears, the donor keeps its session for five minutes by default. It continues to archive redo in the
-data volume, and refuses other clones. Two user-level locks identify such a session: the clone session holds one, and
-the step's monitoring session holds the other. The server ends the monitoring session soon after the step is gone.
+If a recipient disappears, the donor keeps the clone session for five minutes by default. Meanwhile, the donor continues
+to archive redo in its data volume, and refuses other clones.
+
+Two user-level locks identify such an abandoned session. The clone session holds `CLONE_LOCK`, and the backup step's
+monitoring session holds `MONITOR_LOCK`. The server ends the monitoring session soon after the step is gone, so a clone
+session is abandoned if only `CLONE_LOCK` is held.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from steps.polling import poll
 
 CLONE_LOCK, MONITOR_LOCK = "tiphys.physical-backup.clone", "tiphys.physical-backup.monitor"
 MONITOR_TIMEOUT_SECONDS = 60
-"""The wait_timeout of the monitoring session, which ends it if the step's node is lost."""
+"""The monitoring session's `wait_timeout`. It makes the server end that session if the backup pod's node is lost."""
 END_SECONDS = 60.0
 
 _NO_SUCH_THREAD = 1094
@@ -24,13 +27,13 @@ _HELPERS = f"SELECT id FROM information_schema.processlist WHERE IS_USED_LOCK(CO
 
 
 def take_lock(connection: Any, name: str, what: str) -> None:
-    """Take one of the locks for the rest of the session. Raise Temporary if another backup holds it."""
+    """Acquire a user-level lock for the rest of the session. Raise Temporary if another backup holds it."""
     if query(connection, "SELECT GET_LOCK(%s, 2)", (name,)) != [(1,)]:
         raise Temporary(f"Another physical backup is reading from {what}. Wait until it has finished.")
 
 
 def mark_helper(connection: Any) -> None:
-    """Mark an additional session of a backup, so that `end_session` also kills it."""
+    """Mark a session as a helper (an additional connection of the clone), so that `end_session` also kills it."""
     query(connection, f"DO GET_LOCK(CONCAT('{CLONE_LOCK}.', CONNECTION_ID()), 0)")
 
 
@@ -50,7 +53,8 @@ def end_session(connection: Any, session_id: int, what: str) -> None:
 
     if holder(connection, CLONE_LOCK) != session_id:
         return
-    # The session waits for its helpers, which may be blocked in a write until net_write_timeout.
+    # Also kill the clone's additional connections. The main session waits for them, and they may be blocked in a write
+    # until `net_write_timeout` expires.
     for (victim,) in [(session_id,), *query(connection, _HELPERS)]:
         try:
             query(connection, f"KILL {victim:d}")
@@ -64,6 +68,6 @@ def end_session(connection: Any, session_id: int, what: str) -> None:
 
 
 def abandoned_session(connection: Any) -> int | None:
-    """Return the ID of a backup's clone session whose step no longer runs."""
+    """Return the ID of a clone session whose backup step is no longer running, or None if there is none."""
     ((clone, monitor),) = query(connection, "SELECT IS_USED_LOCK(%s), IS_USED_LOCK(%s)", (CLONE_LOCK, MONITOR_LOCK))
     return int(clone) if clone is not None and monitor is None else None

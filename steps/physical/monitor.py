@@ -1,4 +1,4 @@
-"""Checks a donor before a physical backup, and ends a backup that would harm it."""
+"""Checks a donor before a physical backup, and aborts a running backup that would harm the donor."""
 
 from __future__ import annotations
 
@@ -11,11 +11,14 @@ from steps.physical.recorder import Recorder
 
 TOO_MANY_CLONES = 3634
 STALL_SECONDS = 20.0
-"""Longest wait for one upload. DDL on the table that is being sent waits as long, and the donor gives up after 60 s."""
+"""Maximum time for which one S3 upload may stall.
+
+A stalled upload also blocks DDL on the table that is being sent, and the donor gives up after 60 s.
+"""
 BLOCKED_SECONDS = 60.0
-"""Longest time for which the backup may delay a statement. On a secondary, that statement delays the applier."""
+"""Maximum time for which the backup may block a statement. On a secondary, a blocked statement delays the applier."""
 REDO_BYTES, REDO_SHARE = 1 << 30, 0.05
-"""The donor may archive this much redo in its data volume, or this share of the data's size if that is more."""
+"""Limit on the redo that the donor archives in its data volume: the larger of this size and this share of the data."""
 
 _OTHER_ENGINES = """
 SELECT table_schema, table_name, engine FROM information_schema.tables
@@ -34,15 +37,15 @@ SELECT
   (SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Innodb_redo_log_current_lsn'),
   (SELECT MIN(id) FROM information_schema.processlist WHERE state LIKE 'Waiting for clone%')
 """
-"""Returns the number of refused clones, the LSN and a thread that waits for the backup.
+"""Query for the number of refused clone requests, the current LSN, and the ID of a thread that the backup blocks.
 
-If the server keeps no error statistics, each recovering member counts as a refused clone. The process list of the
-Performance Schema does not show these waits.
+If the server keeps no error statistics, each recovering member counts as a refused request. Blocked threads are read
+from `information_schema`, because the Performance Schema's process list does not show waits for a clone.
 """
 
 
 def check_donor(connection: Any, what: str) -> None:
-    """Raise Refused if a clone of the server is impossible, or would lack data."""
+    """Raise Refused if the server cannot be cloned, or if a clone would omit tables that do not use InnoDB."""
     plugin = "SELECT 1 FROM information_schema.plugins WHERE plugin_name = 'clone' AND plugin_status = 'ACTIVE'"
     if not query(connection, plugin):
         raise Refused(
@@ -69,7 +72,7 @@ def count_encrypted(connection: Any) -> int:
 
 
 class Monitor:
-    """Compares the donor's state with the limits. Create it before the recording starts."""
+    """Checks that a running backup does not harm the donor. Create the monitor before the recorder starts."""
 
     def __init__(self, connection: Any, recorder: Recorder, what: str) -> None:
         self._connection, self._recorder, self._what = connection, recorder, what
@@ -90,7 +93,7 @@ class Monitor:
             )
         refused_clones, lsn, blocked = self._read()
         if stages and refused_clones > self._refused_clones:
-            # This is not retried, because a new attempt could take the donor before the member does.
+            # This error is not retried, because a new backup could occupy the donor before the other server clones it.
             raise StepError(
                 f"The backup was ended, because another server needs to clone {what}, which can serve only one "
                 "clone at a time. Run the backup again when all members are ONLINE."

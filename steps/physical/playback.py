@@ -14,17 +14,19 @@ from steps.physical.protocol import Kind, Link, Locator, Stage, State
 from steps.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBackup, object_name
 
 KEEPALIVE_SECONDS = 5.0
-"""Interval of keep-alives while a connection has nothing to send. A recipient waits for 30 seconds."""
+"""Interval between keep-alives while a connection has nothing to send. A recipient times out after 30 seconds."""
 MAX_SENDERS = 8
-"""Number of a recipient's connections that get data, which bounds the memory."""
+"""Maximum number of a recipient's connections over which data is sent. This limits the donor's memory use."""
 PREFETCH_FRAMES = 4
 
 
 class Playback:
-    """The state that a recipient's connections share. After a lost connection, a new one takes over.
+    """The state of one clone, shared by all connections of the recipient.
+
+    If the recipient reconnects after losing a connection, a new `Playback` replaces this one.
 
     Args:
-        position: The recipient's locator, which names the stage and the chunks that it already has.
+        position: The recipient's locator, which gives its current stage and the chunks that it has already received.
 
     Attributes:
         sent: Uncompressed bytes of data that the recipient has been sent, or already had.
@@ -66,7 +68,7 @@ class Playback:
                 if not (self._has_files and stage == Stage.FILE_COPY):
                     self._send(link, stage, self._backup.frames(object_name(stage, FILES)))
                 self._send(link, stage, self._backup.frames(object_name(stage, DROPPED)))
-            # Only the first connection has announced the redo log files.
+            # Redo is sent only over the first connection (task 0), because only it has sent the redo file descriptors.
             if task == 0 or (task < MAX_SENDERS and stage != Stage.REDO_COPY):
                 self._send(link, stage, self._data())
             link.send(self._mark(stage, 0))
@@ -118,7 +120,7 @@ class Playback:
         return self._backup.manifest.files[item.name].data_bytes or 0
 
     def _data(self) -> Iterator[bytes]:
-        """Take objects of the current stage until none is left, and yield the frames that the recipient lacks."""
+        """Take objects from the current stage's queue until it is empty, and yield the frames the recipient lacks."""
         pending, finished = self._pending, self._finished_chunks
         while True:
             try:

@@ -44,7 +44,10 @@ class Response(IntEnum):
 
 
 START, ACKNOWLEDGE = 1, 2
-"""Flags of a state descriptor. Without flags it ends a stage. From a donor, ACKNOWLEDGE is a keep-alive."""
+"""Flags of a state descriptor.
+
+A descriptor without flags marks the end of a stage. If the donor sends `ACKNOWLEDGE`, it is a keep-alive.
+"""
 ENCRYPTED, RENAMED, DELETED, HAS_KEY = 4, 8, 16, 32
 """Flags of a file descriptor. The two lowest bits name the page compression."""
 
@@ -55,7 +58,7 @@ _SIZES = {Kind.TASK: 12, Kind.STATE: _STATE.size, Kind.DATA: _DATA.size}
 
 
 class UnknownFormat(Refused):
-    """The server uses a version of the protocol that could not be restored."""
+    """The server uses an unsupported version of the clone protocol, so a backup of it could not be restored."""
 
     def __init__(self, found: str) -> None:
         super().__init__(
@@ -73,7 +76,7 @@ class CloneError(Exception):
 
 
 class State(NamedTuple):
-    """The start or end of a stage. `estimate` is the number of bytes in the stage."""
+    """A state descriptor, which marks the start or end of a stage. `estimate` is the stage's size in bytes."""
 
     stage: int
     task: int = 0
@@ -92,7 +95,7 @@ class State(NamedTuple):
 
 
 class DataFile(NamedTuple):
-    """A tablespace or redo log file. Blocks refer to it by `number`."""
+    """The descriptor of a tablespace or redo log file. A `Block` refers to the file by `number`."""
 
     stage: int
     size: int
@@ -110,7 +113,10 @@ class DataFile(NamedTuple):
 
 
 class Block(NamedTuple):
-    """The position of the bytes in the next packet. A chunk is up to 64 MiB that one connection sends."""
+    """A data descriptor, which gives the file and offset of the data in the next packet.
+
+    Each block belongs to a chunk, which is a unit of up to 64 MiB that is sent over a single connection.
+    """
 
     stage: int
     task: int
@@ -147,7 +153,7 @@ def descriptor(kind: int, body: bytes) -> bytes:
 
 
 class Locator(NamedTuple):
-    """The identity of a clone operation. A returning recipient adds its stage and progress."""
+    """Identifies a clone operation. A recipient that reconnects also reports its stage and progress in the locator."""
 
     clone: int = 0
     stage: int = 0
@@ -156,7 +162,7 @@ class Locator(NamedTuple):
 
     @classmethod
     def parse(cls, encoded: bytes) -> Locator:
-        """Parse a storage engine's number, a length and a locator. Raise UnknownFormat for other layouts."""
+        """Parse a locator that is preceded by its storage engine and length. Raise UnknownFormat for other layouts."""
         engine, length = struct.unpack_from("<BI", encoded)
         version = int.from_bytes(encoded[5:9], "big")
         if (engine, version) != (INNODB, DESCRIPTOR_FORMAT) or length < _LOCATOR.size:
@@ -171,7 +177,8 @@ class Locator(NamedTuple):
     def finished_chunks(self) -> int:
         """Return a bit mask in which bit n is set if the recipient has all of chunk n.
 
-        It is empty after FILE_COPY, because a dropped table can mark a page chunk that it shares as finished.
+        In stages after FILE_COPY, the mask is 0. A chunk of pages can cover several tables, and dropping one of them
+        can mark the whole chunk as finished.
         """
         if self.stage != Stage.FILE_COPY or not self.progress:
             return 0
@@ -184,7 +191,7 @@ class Locator(NamedTuple):
 
 
 def name_and_value(payload: Buffer) -> tuple[str, str]:
-    """Parse a setting, a plugin with its library, or a collation, which has no value."""
+    """Parse a packet into a setting's name and value, a plugin's name and library, or a collation's name and ""."""
     end = 5 + int.from_bytes(payload[1:5], "little")
     return bytes(payload[5:end]).decode(), bytes(payload[end + 4 :]).decode()
 
@@ -234,7 +241,10 @@ class Link:
         return list(iter(self.receive, bytes([Response.COMPLETE])))
 
     def interrupt(self) -> None:
-        """Make another thread's reads and writes fail. SSLSocket.shutdown would let it continue without TLS."""
+        """Shut the socket down, so that another thread's reads and writes fail.
+
+        This avoids `SSLSocket.shutdown`, which would let that thread continue without TLS.
+        """
         with suppress(OSError):
             socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
 

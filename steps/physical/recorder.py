@@ -1,7 +1,7 @@
-"""Receives a clone as its recipient, and writes it to objects.
+"""Acts as the recipient of a clone, and writes the received stream to S3 objects.
 
 Each connection has a thread that receives, compresses, encrypts and uploads its own chunks. Nothing is queued, so the
-donor waits for every upload. `Recorder.stalled_seconds` lets the caller end the backup if it waits too long.
+donor waits for every upload. The caller can use `Recorder.stalled_seconds` to abort the backup if an upload stalls.
 """
 
 from __future__ import annotations
@@ -25,13 +25,16 @@ from steps.s3.bucket import Upload
 
 FRAME_BYTES = 1 << 20
 OBJECT_BYTES = 64 << 20
-"""An object ends with the first chunk that brings it to this uncompressed size."""
+"""Target uncompressed size of an S3 object. An object is closed at the first chunk boundary at or after this size."""
 MAX_OBJECTS = 2048
-"""Objects are made larger if there would be more of them, so that the manifest's size is bounded."""
+"""Approximate limit on the objects per stage, which bounds the manifest's size. Large stages get larger objects."""
 READ_SECONDS = 600.0
 
 _OPENING = struct.pack("<II", protocol.VERSION, 300 | 1 << 31)
-"""The protocol version and the DDL timeout. With the highest bit set, the donor does not block DDL."""
+"""Start of an INIT or ATTACH request: the protocol version and the DDL timeout.
+
+The timeout's highest bit tells the donor not to block DDL.
+"""
 
 
 class Store(Protocol):
@@ -117,7 +120,7 @@ class Recorder:
             link.interrupt()
 
     def stalled_seconds(self) -> float:
-        """Return the longest time for which a connection has currently been waiting for S3."""
+        """Return the duration of the longest S3 write that is still in progress, or 0 if there is none."""
         now = polling.now()
         return now - min(self._busy_since.copy().values(), default=now)
 
@@ -146,7 +149,7 @@ class Recorder:
                 link = self._switch(stack.enter_context(self._dial()))
                 link.call(Request.ATTACH, _OPENING + self._locator)
             except (CloneError, StepError, OSError):
-                return  # The clone is over, or the donor has no room. This connection has not taken a chunk.
+                return  # The clone is over, or the donor accepts no more connections. No data was assigned to this one.
             try:
                 self._receive(link, is_main=False)
             except BaseException as error:
@@ -266,7 +269,12 @@ def _check_opening(located: bytes, parameters: list[bytes]) -> int:
 
 
 class _Object:
-    """An object that is being written. `chunk` is the chunk of the current frame, and `chunks` the range so far."""
+    """An S3 object that is being written.
+
+    Attributes:
+        chunk: Number of the clone chunk that the current frame belongs to.
+        chunks: The lowest and highest chunk number written so far.
+    """
 
     def __init__(self, store: Store, name: str, stage: int = 0, chunk: int = 0) -> None:
         self.name, self.stage, self.chunk, self.chunks = name, stage, chunk, (chunk, chunk)

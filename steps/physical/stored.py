@@ -1,7 +1,7 @@
 """The stored format of a physical backup, which docs/physical-backups.md describes.
 
 Each object is an encrypted zstd stream of clone packets. A skippable zstd frame precedes each compressed frame and
-gives its chunk and length, so that a reader can skip a chunk without decompressing it.
+gives that frame's clone chunk number and length, so that a reader can skip a chunk without decompressing it.
 """
 
 from __future__ import annotations
@@ -27,9 +27,12 @@ from steps.physical.protocol import DESCRIPTOR_FORMAT, VERSION, Buffer, Stage, S
 from steps.s3.bucket import ObjectNotFound
 
 PARAMETERS = "parameters.zst"
-"""The object with the donor's plugins, collations and settings."""
+"""Name of the object that lists the donor's plugins, collations and settings."""
 DDL, FILES, DROPPED = "ddl", "files", "dropped"
-"""A stage's lists of file descriptors: changes since the previous stage, its files, and files dropped during it."""
+"""Names of the three lists of file descriptors that are stored for a clone stage.
+
+`DDL` has the changes since the previous stage, `FILES` the stage's files, and `DROPPED` the files dropped during it.
+"""
 
 _FRAME = struct.Struct("<IIII")
 _SKIPPABLE = 0x184D2A50
@@ -55,7 +58,10 @@ def encode_frame(compressor: zstandard.ZstdCompressor, chunk: int, packets: Buff
 
 @dataclass(frozen=True)
 class DataObject:
-    """An object with whole chunks of one stage. Other objects may hold chunks between its first and last one."""
+    """An S3 object that holds complete chunks of one clone stage.
+
+    The chunks need not be consecutive. Some between `first_chunk` and `last_chunk` may be in other objects.
+    """
 
     name: str
     stage: int
@@ -80,7 +86,7 @@ class RootAccount:
 
 @dataclass(frozen=True)
 class Recording:
-    """The field ``physical`` of ``tiphys.json``.
+    """The description of a recorded clone, which is stored in the ``physical`` field of ``tiphys.json``.
 
     Attributes:
         protocol: Version of the clone plugin's protocol.
@@ -119,7 +125,11 @@ class Recording:
 
     @classmethod
     def of(cls, manifest: Manifest) -> Recording:
-        """Parse a manifest's record, which needs no key. Raise InvalidDump if it is missing, damaged or too new."""
+        """Parse a manifest's `physical` field, which is readable without the encryption key.
+
+        Raises:
+            InvalidDump: The field is missing or damaged, or describes a newer clone protocol.
+        """
         if (record := manifest.physical) is None:
             raise InvalidDump(f"{manifest.name} is a dump, not a physical backup. Use restore or decrypt-backup.")
         try:
@@ -139,10 +149,11 @@ class Recording:
 
 
 class PhysicalBackup:
-    """Thread-safe read access to a physical backup. The keys are taken from the environment.
+    """Thread-safe read access to a physical backup. The encryption keys are read from environment variables.
 
     Attributes:
-        manifest: The authenticated manifest. The data has all of `gtid_executed` and nothing beyond `gtid_after`.
+        manifest: The authenticated manifest. The backup contains every transaction in the manifest's `gtid_executed`,
+            and none outside its `gtid_after`.
 
     Raises:
         StepError: The backup is unfinished or not a physical one, its key is missing, or its manifest was modified.
@@ -182,7 +193,7 @@ class PhysicalBackup:
     def frames(self, name: str, skip: Callable[[int], bool] = lambda chunk: False) -> Iterator[bytes]:
         """Yield the decompressed frames of an object, or nothing if the manifest does not list it.
 
-        A frame has whole packets of one chunk, and never separates a block from its descriptor.
+        A frame contains complete packets from a single chunk. A data block and its descriptor are in the same frame.
 
         Raises:
             DamagedObject: The object is missing or damaged.

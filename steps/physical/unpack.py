@@ -24,7 +24,12 @@ _NEW_UNDO_BYTES, _NEW_TABLESPACE_PAGES = 16 * _MIB, 7
 
 @dataclass(slots=True)
 class _File:
-    """A file under its final name. `is_new` means that DDL created it during the backup."""
+    """A file to write to the data directory.
+
+    Attributes:
+        name: The file's path at the end of the backup. DDL can rename a file while the backup runs.
+        is_new: Whether DDL created the file during the backup.
+    """
 
     name: str
     size: int
@@ -38,7 +43,7 @@ class _File:
 
 
 _Files = dict[tuple[bool, int], _File]
-"""Files by whether they are redo log files, and by number."""
+"""The files to write, keyed by (is a redo log file, file number)."""
 
 
 def unpack(backup: PhysicalBackup, target: Path, parallel: int, advance: Callable[[int], None]) -> int:
@@ -77,7 +82,7 @@ def _descriptors(backup: PhysicalBackup) -> Iterator[tuple[str, bool, DataFile]]
 
 
 def _final_files(backup: PhysicalBackup) -> _Files:
-    """Apply the renames and drops that happened during the backup."""
+    """Return the files that existed at the end of the backup, after the renames and drops that happened during it."""
     files: _Files = {}
     dropped = set()
     for part, is_redo, file in _descriptors(backup):
@@ -134,7 +139,8 @@ def _write(backup: PhysicalBackup, files: _Files, target: Path, parallel: int, a
             list(pool.map(copy, (item for item in backup.recording.objects if item.stage == stage)))
     for file in files.values():
         complete(file)
-    # These files make the server treat the directory as a clone. It does not start without mysql/, which comes last.
+    # The marker files make the server treat the directory as a clone.
+    # mysql/ is created last, because the server does not start without it.
     (target / "#clone").mkdir(mode=0o700)
     for marker in ("#status_fix", "#replace_files"):
         (target / "#clone" / marker).touch(mode=0o600)
@@ -154,7 +160,7 @@ def _write_frame(frame: bytes, files: _Files, target: Path) -> None:
 
 
 def _first_page(file: _File, page_size: int, version: str) -> bytearray:
-    """Return a page that only identifies a new tablespace. Crash recovery fills the tablespace from the redo log."""
+    """Return a first page that contains only a new tablespace's header. Crash recovery fills in the rest from redo."""
     page = bytearray(file.page_size(page_size))
     major, minor, patch = map(int, version.partition("-")[0].split("."))
     struct.pack_into(">II", page, 8, major * 10000 + minor * 100 + patch, 1)

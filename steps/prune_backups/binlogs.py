@@ -1,11 +1,12 @@
 """Deletes the parts of a cluster's binlog archive that no backup needs. This runs after the backups are pruned.
 
-A backup needs all later transactions, so a binlog history is only pruned from its start. A running restore is protected
-by the lease on its backup. Each removal is recorded in one object before anything is deleted, so readers never see a
-partly deleted history, and the next run can finish an interrupted removal.
+A recovery from a backup needs all later transactions, so a binlog history is only pruned from its start. A running
+restore is protected by the lease on its backup. Each removal is recorded in one object before anything is deleted, so
+readers never see a partly deleted history, and the next run can finish an interrupted removal.
 
-The cost depends on how much is deleted, not on how much is retained. There is therefore no search for files whose
-archiver was killed before it wrote the manifest. Such a file is deleted together with the piece of the same number.
+A history is stored as numbered pieces, each with a manifest and usually a binlog file. The cost of pruning depends on
+how much is deleted, not on how much is retained. Pruning therefore does not search for orphaned files, whose archiver
+was killed before it wrote the manifest. Such a file is deleted together with the piece of the same number.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from steps.s3.retry import ObjectUnreadable
 GRACE = timedelta(days=1)
 """Grace period that allows for slow uploads, inactive archivers, and replication lag on the backed-up member."""
 TOMBSTONE = "removing"
-"""Name of the marker object in a binlog history's folder that indicates that the whole history is being deleted."""
+"""Name of the marker object that exists in a binlog history's folder while the whole history is being deleted."""
 
 
 @dataclass
@@ -47,7 +48,10 @@ class PrunedHistory:
 
 @dataclass
 class _Needs:
-    """The retained backups. `pending` holds the start times of backups whose GTID set is unknown."""
+    """The backups for which binlogs must be kept.
+
+    `pending` holds the start time of each unfinished or unreadable backup, because its GTID set is unknown.
+    """
 
     backups: Sequence[Backup]
     pending: dict[str, datetime] = field(default_factory=dict)
@@ -140,7 +144,10 @@ class _Pruner:
             self._truncate(search, needed[self._result.reason])
 
     def _truncate(self, search: PieceSearch, needed: int) -> None:
-        """Delete the binlog pieces before piece `needed` - 1. The archiver needs the last piece, so it is kept."""
+        """Delete the binlog pieces numbered below `needed` - 1.
+
+        `needed` is the first piece that must be kept. The newest piece is never deleted, because the archiver needs it.
+        """
         archive, (start, deleted_before) = search.archive, search.start
         kept = search.at_or_before(needed - 1).number
         if kept > search.first.number or (search.damage and needed > kept):
@@ -152,7 +159,7 @@ class _Pruner:
         expected = 2 * ((start - search.start.piece) or (start - deleted_before))
 
         def delete_pieces(layer: Bucket) -> None:
-            # S3 may have denied earlier runs permission to delete the pieces outside the bucket's key prefix.
+            # Outside the bucket's key prefix, start at piece 0, because S3 may have denied earlier deletions there.
             numbers = range(0 if layer is self._bucket.unprefixed else deleted_before, start)
             self._delete(layer, objects_of_pieces(replace(archive, bucket=layer), numbers), expected)
 
@@ -193,7 +200,7 @@ class _Pruner:
             raise
 
     def _counted(self, objects: Iterable[StoredObject], bar: Progress | None = None) -> Iterator[str]:
-        """Add objects to the result, and yield their keys unless this is a dry run."""
+        """Add the objects' count and size to the result, and yield their keys unless this is a dry run."""
         for stored in objects:
             self._result.objects += 1
             self._result.bytes += stored.size

@@ -1,6 +1,6 @@
 """Decides which unfinished backups and verification records belong to a namespace.
 
-Their keys contain only the cluster's name, which other namespaces can use too.
+Their S3 keys contain the cluster's name but not its namespace, and other namespaces can use the same cluster name.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ class Ownership:
     def owns(self, recorded_namespace: str, unprefixed: bool) -> bool:
         """Return whether an unfinished backup or a verification record belongs to this namespace.
 
-        Earlier versions recorded no namespace. An item without one belongs to this namespace only if it is stored under
-        the bucket's configured key prefix, and no other namespace has data there.
+        Earlier versions of Tiphys recorded no namespace. An item without one belongs to this namespace only if it is
+        stored under the bucket's configured key prefix, and no other namespace has data there.
         """
         if recorded_namespace:
             return recorded_namespace == self.namespace

@@ -22,10 +22,13 @@ def objects_of_history(bucket: Bucket, prefix: str) -> Iterator[StoredObject]:
 
 
 def objects_of_pieces(archive: Archive, numbers: range) -> Iterator[StoredObject]:
-    """Yield the manifests and files of the given binlog pieces, and the bundles that contain no later piece."""
+    """Yield the manifests and files of the given binlog pieces, and the bundles that contain no later piece.
+
+    A bundle is one object with copies of the manifests and small files of consecutive pieces.
+    """
     yield from _objects(archive, "pieces", numbers)
-    # The previous listing stopped at the first file of its last binlog piece and may have missed an orphaned file.
-    # Start one piece earlier to cover it.
+    # The previous prune run stopped listing at the first file of its last piece, so it may have missed an orphaned file
+    # with the same number. Start one piece earlier to find that file.
     yield from _objects(archive, "files", range(max(numbers.start - 1, 0), numbers.stop))
     # Start at 0, because the archiver may have written a bundle while its pieces were being deleted.
     yield from _objects(archive, BUNDLES, range(0, numbers.stop - numbers.stop % BUNDLE_PIECES, BUNDLE_PIECES))

@@ -1,6 +1,6 @@
-"""Finds the binlog piece at which to truncate a binlog history.
+"""Finds the piece (a numbered segment of the binlog archive) at which to truncate a binlog history.
 
-The search uses bundles if they exist, and reads few manifests beyond that piece.
+The search reads few manifests beyond that piece. If possible, it reads them from bundles, which hold copies of many.
 """
 
 from __future__ import annotations

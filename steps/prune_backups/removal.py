@@ -32,7 +32,7 @@ class PrunePlan:
         decisions: The decision for each finished backup, newest first.
         sizes: The size of each finished backup, in bytes.
         leftovers: Unfinished backups that were abandoned.
-        uploads: Abandoned multipart uploads that do not belong to a leftover.
+        uploads: Abandoned multipart uploads that do not belong to a backup in `leftovers`.
         objects: Keys of obsolete objects, such as old verification records and expired leases.
         notes: The items that are skipped, each with the reason.
         unprefixed: Names of the finished backups that are stored outside the bucket's prefix.
@@ -103,7 +103,10 @@ def remove(bucket: Bucket, name: str, *, unprefixed: bool = False) -> bool:
 
 
 def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
-    """Delete a backup from `layer`. Its leases may be stored under the bucket's key prefix or outside it."""
+    """Delete a backup from `layer`, which is the part of the bucket under its key prefix or the part outside it.
+
+    The backup's leases may be in either part, so they are read through `bucket`.
+    """
     manifest, marker = backup_prefix(name) + MANIFEST, f"{REMOVING}/{name}"
     if _is_being_read(bucket, name):
         return False

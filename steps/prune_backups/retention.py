@@ -1,6 +1,6 @@
 """Pure functions that decide which backups of a cluster are kept, and by which rule.
 
-The keep rules select backups, and the limits then remove some of those. Regardless of the rules, these backups are
+The `keep-*` rules select backups, and `max-age-days` and `max-count` then remove some of those. These backups are
 always kept: the newest, the newest that passed verification, the newest that has not failed verification, and any
 backup that is being read. All of this applies to dumps and physical backups separately.
 """
@@ -100,8 +100,8 @@ class Decision:
 def decide(candidates: Sequence[Candidate], rules: RetentionRules, now: datetime) -> list[Decision]:
     """Return a decision for each backup of one cluster, newest first.
 
-    The rules are applied to each kind and selection separately, so that a partial backup never displaces a full one,
-    and a physical backup never displaces a dump.
+    Backups are grouped by kind (dump or physical) and by the schemas and tables they cover. The rules apply to each
+    group separately, so that a partial backup never displaces a full one, and a physical backup never displaces a dump.
     """
     ordered = _newest_first(candidates)
     by_selection: dict[tuple[bool, str], list[Candidate]] = {}
@@ -116,7 +116,7 @@ def _newest_first(candidates: Iterable[Candidate]) -> list[Candidate]:
 
 
 def _decide(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) -> list[Decision]:
-    """Return decisions for backups that have the same selection, newest first.
+    """Return decisions for backups of the same kind that cover the same schemas and tables, newest first.
 
     A backup that failed its last verification must not displace a good one. The rules are therefore applied to all
     backups and again to those that did not fail, and a backup is kept if either pass keeps it.

@@ -1,7 +1,7 @@
 """The `prune-backups` step, which deletes expired backups of a cluster and the remains of interrupted ones.
 
-Backups and restores can run concurrently, because their leases protect them. Two prune runs for one cluster cannot, so
-the template has its own mutex.
+Backups and restores can run during a prune, because their leases protect them. Two prune runs for one cluster must not
+overlap, so the workflow template has its own mutex.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ LEFTOVER_AFTER = timedelta(days=1)
 """An unfinished backup that has not grown for this long is considered abandoned."""
 
 RECORDS_KEPT = timedelta(days=90)
-"""Retention period for the verification records of deleted backups, as evidence that they were verified."""
+"""Retention period for the verification records of deleted backups. The records are kept as evidence."""
 
 REPORT = "report.json"
 _COUNT = click.IntRange(0, 10_000)
@@ -195,7 +195,7 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
     if older := bucket.unprefixed:
         expired = active_leases(bucket.own, at)[1]
         with bucket.tolerating_denial(older):
-            # The catalog lacks the unprefixed backups if access to their manifests is denied.
+            # If S3 denies access to the manifests outside the key prefix, the catalog omits those backups.
             existing.update(older.folders(f"{FOLDER}/"))
             plan.unprefixed_objects.extend(_old_records(older, ownership, cluster, existing, at))
     plan.objects.extend(key for key in expired if _cluster_of(key.split("/")[1]) == cluster)
@@ -203,7 +203,7 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
 
 
 def check_known(plan: PrunePlan, catalog: Catalog, cluster: str, namespace: str) -> None:
-    """Raise BadParameters if the plan found nothing for a cluster that does not exist, which suggests a typo."""
+    """Raise BadParameters if the plan is empty. Call this if the cluster does not exist, to catch a mistyped name."""
     if plan.decisions or plan.leftovers or plan.uploads or plan.objects or plan.unprefixed_objects or plan.notes:
         return
     others = sorted({backup.cluster for backup in catalog.backups if backup.namespace == namespace})

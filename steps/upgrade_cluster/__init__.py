@@ -1,1 +1,1 @@
-"""The upgrade-cluster runbook, which changes the MySQL version and rolls back if the new version fails to start."""
+"""The `upgrade-cluster` runbook, which changes the MySQL version and rolls back if the new version fails to start."""

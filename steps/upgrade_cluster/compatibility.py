@@ -1,8 +1,8 @@
 """Pure functions that find features which a cluster uses and the target version lacks.
 
 They cover a subset of MySQL Shell's util.checkForServerUpgrade(): the changes that prevent startup, logins or
-statements. The names and series come from the release notes, and from comparing ``mysqld --verbose --help`` of 8.0.33,
-8.4.2 and 9.7.4 with Group Replication loaded.
+statements. The removed names, and the series that removed them, come from the release notes and from comparing
+``mysqld --verbose --help`` of 8.0.33, 8.4.2 and 9.7.4 with Group Replication loaded.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ class Finding:
 
 @dataclass(frozen=True)
 class Inventory:
-    """The features that the servers and the cluster's objects use.
+    """The features that a cluster uses, as found on its servers and in its Kubernetes objects.
 
     Attributes:
         cnf: Text of each option file, by location.
@@ -192,8 +192,8 @@ def _settings(inventory: Inventory, current: Version, target: Version) -> list[F
 def _persisted(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
     """Report removed variables in mysqld-auto.cnf, which mysqld skips (9.7.2, sql/persisted_variable.cc).
 
-    Every 8.0 cluster created by the operator has one, because MySQL Shell persists
-    binlog_transaction_dependency_tracking.
+    Every 8.0 cluster created by the operator has such a variable, because MySQL Shell persists
+    `binlog_transaction_dependency_tracking`.
     """
     return [
         Finding(

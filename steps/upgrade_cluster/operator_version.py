@@ -15,7 +15,10 @@ from steps.upgrade_cluster.compatibility import Finding
 from steps.upgrade_cluster.version_path import Version, parse
 
 DEPLOYMENT = "mysql-operator"
-"""Name of the operator's Deployment and its container in any namespace (deploy-operator.yaml and the Helm chart)."""
+"""Name of the operator's Deployment and of its container, as set by deploy-operator.yaml and the Helm chart.
+
+The Deployment can be in any namespace.
+"""
 SIDECAR = "sidecar"
 """Name of the sidecar container in server pods. It uses the image of the operator that created the pod template."""
 ANNOTATION = "mysql.oracle.com/mysql-operator-version"

@@ -20,7 +20,7 @@ class Plan:
 
     Attributes:
         versions: The version that each server reports, by pod name.
-        images: The image tag of each server pod.
+        images: The image tag of each server, by pod name.
         order: Server pods to replace, in order. If the primary is among them, it is last.
         routers_behind: Pod name and version of each Router that is not at the target version.
         old: The version to roll back to.

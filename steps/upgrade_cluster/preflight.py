@@ -58,7 +58,7 @@ def parse_request(
     allow_outage: bool = False,
     sync_paused: bool = False,
 ) -> UpgradeRequest:
-    """Parse the parameters of an upgrade. Raise BadParameters for an invalid version, age or finding name."""
+    """Parse the parameters of an upgrade. Raise BadParameters if `version`, `backup-max-age` or `accept` is invalid."""
     target = parse(version)
     if target is None or str(target) != version:
         raise BadParameters(f"version: {version!r} is not a version. Use three numbers, such as 9.7.4.")
@@ -100,7 +100,7 @@ def preflight(
 
     Args:
         backups: The backup catalog, or the reason why it could not be read. None if no backup is required.
-        workflow: Name of this run's workflow, whose own lock is not an obstacle.
+        workflow: Name of this run's workflow. A cluster lock that this workflow holds does not block the upgrade.
 
     Raises:
         StepError: The servers cannot be queried, so no plan can be made.

@@ -1,4 +1,4 @@
-"""Protection against a GitOps sync that reverts the version, which starts the old image on upgraded data files."""
+"""Guards against a GitOps sync that reverts `spec.version`, which would start the old image on upgraded data files."""
 
 from __future__ import annotations
 

@@ -37,7 +37,7 @@ class RollingUpgrade:
     Attributes:
         workflow: Owner of the cluster lock.
         router: New value of ``spec.router.version``, or None if the cluster does not set it.
-        options: Selects the servers that still have to be replaced.
+        options: Options for the rolling restart. They select the servers that still have to be replaced.
         on_progress: Called for each server restart, each primary switch and the Router upgrade.
         stop_reason: Polled during the run. A non-empty result stops it.
         routers_seconds: Timeout for the Router upgrade.

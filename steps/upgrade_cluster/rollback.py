@@ -1,6 +1,6 @@
-"""The idempotent rollback of a failed upgrade, which needs only the state in the cluster lock.
+"""Rolls back a failed upgrade. The rollback is idempotent, and needs only the state saved in the cluster lock.
 
-The version is restored first. Pods that failed to start with the new version are then deleted, because a StatefulSet
+`spec.version` is restored first. Pods that failed with the new version are then deleted, because a StatefulSet
 does not replace them. Upgraded members are downgraded one at a time, as in a rolling restart. If a newer series has
 already changed their data files, nothing is forced and the group keeps serving.
 """
@@ -168,9 +168,9 @@ def _require_rollback_possible(servers: list[Object], before: Mapping[str, Any])
 
 
 def _delete_broken(kube: Kube, snapshot: ClusterSnapshot, old: str) -> list[str]:
-    """Delete the pods that have a different version and are not ready, because no controller replaces them.
+    """Delete the server pods that are not ready and do not have version `old`, because no controller replaces them.
 
-    A pod that is still ONLINE is kept if the group would lose its quorum without it.
+    A pod whose member is still ONLINE is kept if the group would lose its quorum without that member.
     """
     changes = []
     voting = {member.pod for member in snapshot.topology.members if member.state == "ONLINE"}
@@ -204,7 +204,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
 
     goal, deadline = f"{cluster}: all members are ONLINE", now() + MEMBER_SECONDS
     snapshot = wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
-    # The identity "-" matches no UID, so pods that have the old version are skipped.
+    # The restart replaces only pods whose UID matches. "-" matches none, so pods with the old version are skipped.
     identities = {
         name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else "-"
         for pod in snapshot.servers
@@ -216,7 +216,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
         kube,
         cluster,
         credentials,
-        # A small cluster can only be upgraded with allow-outage, which also covers the rollback.
+        # A cluster of one or two servers can only be upgraded with `allow-outage`, which also covers the rollback.
         RestartOptions(method=Method.POD, original_identities=identities, allow_outage=True),
         workflow=lock.workflow,
     )
@@ -226,7 +226,8 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
 def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     """Roll back an interrupted upgrade if that is possible in place. The exit handler and `reap` call this.
 
-    If the lock is only in the journal, this run has changed nothing, and another run may have set the current version.
+    Nothing is done if the lock is recorded only in the journal ConfigMap and not on the InnoDBCluster. In that case,
+    this run has changed nothing, and another run may have set the current version.
     """
     resource = kube.find("innodbclusters", cluster)
     if resource is None or read_annotation(resource) != lock:
@@ -239,7 +240,10 @@ def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
 
 
 def try_rollback(kube: Kube, cluster: str, lock: ClusterLock) -> str:
-    """Roll back, and return a sentence that describes the result. The exit handler or `reap` retries a failure."""
+    """Roll back, and return a sentence that describes the result.
+
+    If the rollback fails, the exit handler or `reap` retries it.
+    """
     try:
         changes = roll_back(kube, cluster, lock)
     except RollbackNotPossible as error:

@@ -1,4 +1,4 @@
-"""The check-upgrade and upgrade-cluster steps, which change the MySQL version of a cluster's servers and Routers."""
+"""The `check-upgrade` and `upgrade-cluster` steps, which change the MySQL version of servers and Routers."""
 
 from __future__ import annotations
 
@@ -165,8 +165,8 @@ def check_upgrade(
             accepted=finding.name in request.accepted,
         )
     summary = plan.describe(dry_run=dry_run)
-    # If the run continues, the upgrade step reports the required Git change instead.
-    # The user must not make that change if the backup fails.
+    # If the run continues, the upgrade step reports the required Git change instead. Reporting it here would be too
+    # early, because the user must not make that change if the pre-upgrade backup fails.
     ends_here = dry_run or bool(plan.refusals)
     change = git_change(resource, version) if ends_here and not (plan.is_done or plan.path.refused) else ""
     if plan.refusals:
@@ -234,7 +234,7 @@ def upgrade_cluster(
 
     router = None if state.get("router") is None else version
     identities = {str(pod): str(uid) for pod, uid in (state.get("servers") or {}).items()}
-    # The preflight has already required allow-outage if a server of a small cluster must restart.
+    # The preflight has already required `allow-outage` if a cluster of one or two servers must restart.
     options = RestartOptions(
         method=Method.POD,
         since=None,
@@ -285,14 +285,20 @@ def upgrade_cluster(
 
 
 def _target_release(kube: Kube, cluster: str, version: str) -> str:
-    """Resolve the requested version. A series never resolves to an older release than a server already runs."""
+    """Resolve the requested version to a release.
+
+    A series such as 9.7 never resolves to a release older than one that a server already runs.
+    """
     return release_of(version, *tags(kube.servers(cluster), SERVER_CONTAINER).values())
 
 
 def _upgrade_or_roll_back(
     roll: RollingUpgrade, run: RunSummary, held: HeldLock, stop_reason: Callable[[], str]
 ) -> None:
-    """Run the upgrade. After a failure, roll back while the test clients still write, unless the step is stopping."""
+    """Run the upgrade. After a failure, roll back while the test clients are still writing.
+
+    If the step has been told to stop, the rollback is left to the exit handler.
+    """
     try:
         roll.run()
     except Temporary:
@@ -331,7 +337,7 @@ def _lock_state(plan: Plan, snapshot: ClusterSnapshot) -> dict[str, Any]:
     """Return the state that is needed to resume the upgrade or to roll it back."""
     target = str(plan.path.target)
     servers = {
-        # The identity "-" matches no UID, so servers that have the new version are skipped.
+        # The restart replaces only pods whose UID matches. "-" matches none, so upgraded servers are skipped.
         name_of(pod): server_instance(pod).uid if name_of(pod) in plan.order else "-"
         for pod in snapshot.servers
     }

@@ -10,7 +10,7 @@ from steps.mysql.restart import RestartEvent
 from steps.workload.measure import MeasuredImpact, WorkloadMeasurement
 
 ROUTERS = "routers"
-"""Name of the Router upgrade in the downtime measurement. Each server restart is named after its pod."""
+"""Name of the Router upgrade's phase in the downtime measurement. A server restart's phase is named after the pod."""
 SWITCH = "switch"
 
 

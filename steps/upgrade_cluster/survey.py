@@ -57,7 +57,7 @@ def server_versions(topology: Topology, credentials: Credentials) -> dict[str, V
 
 
 def inspect_servers(kube: Kube, cluster: Object, topology: Topology, credentials: Credentials) -> Inventory:
-    """Collect the features that the servers and the cluster's objects use, noting any that cannot be read."""
+    """Collect the features that a cluster uses from its servers and Kubernetes objects. Note any unreadable object."""
     name = str(cluster["metadata"]["name"])
     cnf = {"spec.mycnf": str(cluster["spec"].get("mycnf") or "")}
     files, skipped = _initconf(kube, name)

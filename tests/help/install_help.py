@@ -24,7 +24,10 @@ _EVENTS_KINDS = ("EventBus", "EventSource", "Sensor")
 
 
 def connect(api: ApiServer, monkeypatch: pytest.MonkeyPatch, namespace: str) -> Kube:
-    """Create a namespace, and point the commands at `api` through a kubeconfig that is not the local platform's."""
+    """Create a namespace, and make the `tiphys` commands use the test API server `api`.
+
+    The kubeconfig is copied to another path, so that the commands do not mistake the server for the local platform.
+    """
     path = api.home / "cluster.json"
     path.write_text(api.settings.kubeconfig.read_text())
     monkeypatch.setenv("TIPHYS_HOME", str(api.home))

@@ -70,7 +70,10 @@ def namespace(kube, bucket, monkeypatch):
 
 @pytest.fixture(scope="module")
 def dumps(bucket):
-    """Store the sample dump twice, as the operator would and encrypted. Return each manifest with its cipher."""
+    """Store two copies of the sample dump: one unencrypted, as the operator writes it, and one encrypted.
+
+    Return the manifest and cipher of each copy, keyed by whether the copy is encrypted.
+    """
     cipher, files = Cipher.new(Keyring.read(KEY), ENCRYPTED), {}
     for path in DUMP.iterdir():
         bucket.put(backup_prefix(PLAIN) + path.name, path.read_bytes())

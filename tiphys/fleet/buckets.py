@@ -21,7 +21,7 @@ from tiphys.runs.errors import ToolError
 from tiphys.runs.s3 import open_bucket
 
 CONNECTIONS = 64
-"""Pool size of a client. It has room for the threads that read clusters and those that read manifests."""
+"""Connection pool size of an S3 client. It covers both the threads that read clusters and those that read manifests."""
 
 _T = TypeVar("_T")
 
@@ -36,7 +36,7 @@ class Buckets:
         self._manifests = _Once[Manifests]()
 
     def manifests(self, settings: Settings) -> Manifests:
-        """Return the reader of a bucket. Raise ToolError or StepError if the bucket cannot be opened."""
+        """Return a bucket's manifest reader. Raise ToolError or StepError if the bucket cannot be opened."""
         return self._manifests.get(settings, lambda: Manifests(self._open(settings), self._pool))
 
     def _open(self, settings: Settings) -> Bucket:
@@ -44,14 +44,15 @@ class Buckets:
         client = self._clients.get(root, lambda: self._opened.enter_context(closing(_new_client(root))))
         bucket = self._opened.enter_context(open_bucket(settings, client))
         older = bucket.unprefixed
-        # Ignoring an empty unprefixed layer saves five requests per cluster.
+        # If Tiphys has no data outside the key prefix, search only under the prefix. This saves five requests per
+        # cluster.
         if older is not None and not self._unprefixed.get(root, lambda: _may_have_data(older)):
             return bucket.own
         return bucket
 
 
 class _Once(Generic[_T]):
-    """Computes one value for each `Settings`. Other threads wait for it, and get the same value or error."""
+    """A thread-safe cache that computes one value per `Settings`. Other callers wait for the same value or error."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

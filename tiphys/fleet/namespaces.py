@@ -1,4 +1,4 @@
-"""Reads the clusters, declarations, runs and S3 settings of one or all namespaces from Kubernetes."""
+"""Reads the InnoDBClusters, declared clusters, Workflows and S3 settings of one or all namespaces from Kubernetes."""
 
 from __future__ import annotations
 
@@ -62,7 +62,10 @@ def find_namespaces(cluster: Cluster) -> tuple[dict[str, list[Object] | None], l
 
 
 def read_namespace(cluster: Cluster, name: str, known: Sequence[Object] | None, endpoint: str | None) -> Namespace:
-    """Read a namespace, recording errors instead of raising them. `known` holds its clusters if already listed."""
+    """Read a namespace, and record errors in the result instead of raising them.
+
+    `known` is the namespace's InnoDBClusters if the caller has already listed them, and otherwise None.
+    """
     cluster = copy.copy(cluster)  # The copy shares the original's HTTP connections.
     cluster.namespace = name
     try:

@@ -27,7 +27,7 @@ class Row:
     """One cluster, or a whole namespace that could not be read, in which case `cluster` is empty.
 
     Attributes:
-        unknown: Names of the fields that could not be read. Any other field that is None has no record.
+        unknown: Names of the fields that could not be read. In any other field, None means that nothing was found.
         notes: Explanations for unknown values and for problems.
     """
 

@@ -109,8 +109,8 @@ class StoredCluster:
     def _span(self, extent: Extent) -> Span | None:
         """Return the latest recoverable period of a binlog history, or None if it has none.
 
-        Backups are read from around the start of the archive until one is found that can be recovered to the archive's
-        end.
+        To save requests, this begins with the backups made around the start of the history. It stops at the first
+        backup from which a recovery can reach the end of the history.
         """
         position = bisect_left(self._names, f"{self._cluster}-{extent.begin.astimezone(UTC):%Y%m%d-%H%M%S}")
         backups = []

@@ -25,7 +25,7 @@ WORKERS = 32
 """Number of namespaces or clusters that are read concurrently. This is also the connection pool size."""
 
 _RUNS_KEPT = timedelta(days=7)
-"""Minimum retention time for game day runs."""
+"""Minimum time for which the Workflow of a game day is kept in Kubernetes."""
 
 
 def survey(
@@ -83,7 +83,7 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
     if isinstance(namespace.runs, str):
         row.mark_unknown(namespace.runs, "drill")
     row.drill = last_drill(name, runs)
-    # An old run may not be the latest drill, because the run of a newer drill may have expired first.
+    # Also read the drill history in S3 if the Workflow is old, because a newer drill's Workflow may have expired first.
     needs_history = row.drill is None or row.drill.at is None or now - row.drill.at > _RUNS_KEPT
     with _or_unknown(row, *(field for field in DETAILS if needs_history or field != "drill")):
         if isinstance(namespace.settings, str):

@@ -1,7 +1,7 @@
-"""The exact GTID set and the definitions that a clone delivered, which a physical backup does not record.
+"""Saves and reads the baseline: a server's exact GTID set and schema definitions right after it has cloned a backup.
 
-A replay of the binlog archive needs both. They are stored in the new cluster, because the replay changes them and a
-retry must start from the same ones.
+A replay of the binlog archive needs both, but a physical backup records neither. The baseline is stored in a table of
+the new cluster, because the replay changes the GTID set and the definitions, and a retry needs the original ones.
 """
 
 from __future__ import annotations
@@ -31,7 +31,11 @@ _BATCH_ROWS = 100
 
 
 def cloned_gtids(manifest: Manifest, executed: GtidSet) -> GtidSet:
-    """Return the source's transactions in a restored server. Raise StepError if they are not within the bounds."""
+    """Return the GTIDs in a restored server that came from the source cluster.
+
+    Raises:
+        StepError: They do not include all of the manifest's `gtid_executed`, or go beyond its `gtid_after`.
+    """
     before, after = GtidSet.parse(manifest.gtid_executed), GtidSet.parse(manifest.gtid_after)
     cloned = GtidSet({source: ranges for source, ranges in executed.parts.items() if source in after.parts})
     if not (cloned.contains(before) and after.contains(cloned)):
@@ -43,7 +47,7 @@ def cloned_gtids(manifest: Manifest, executed: GtidSet) -> GtidSet:
 
 
 def save_baseline(connection: Any, manifest: Manifest, gtids: GtidSet, administrator: str) -> None:
-    """Replace the `tiphys` schema, which describes operations on the source, with one that holds the baseline."""
+    """Store the baseline in a new `tiphys` schema. The cloned one is dropped, as it describes runs on the source."""
     query(connection, f"DROP SCHEMA IF EXISTS {SCHEMA}")
     query(connection, f"CREATE SCHEMA {SCHEMA} CHARACTER SET utf8mb4")
     query(connection, f"CREATE TABLE {TABLE} (id INT PRIMARY KEY, item LONGTEXT NOT NULL)")
@@ -71,7 +75,7 @@ def _definitions(connection: Any, administrator: str) -> Iterator[list[Any]]:
 
 
 def read_baseline(connection: Any) -> RestorePlan:
-    """Return the baseline as the plan of a dump that has no rows."""
+    """Return the stored GTID set and definitions as a `RestorePlan`, as if they came from a dump without rows."""
     items: dict[str, list[Any]] = defaultdict(list)
     for (text,) in query(connection, f"SELECT item FROM {TABLE} ORDER BY id"):
         kind, *values = json.loads(text)
@@ -91,12 +95,12 @@ def read_baseline(connection: Any) -> RestorePlan:
 
 
 def as_cloned(backup: Backup, baseline: RestorePlan) -> Backup:
-    """Return a physical backup with its exact GTID set in place of the bounds."""
+    """Return a copy of `backup` whose lower and upper GTID bounds are both the exact set that was cloned."""
     return replace(backup, gtid_executed=baseline.instance.gtid_executed, gtid_after=baseline.instance.gtid_executed)
 
 
 def continuing(plan: RecoveryPlan, baseline: RestorePlan) -> RecoveryPlan:
-    """Return the part of a plan that follows the cloned transactions."""
+    """Return a copy of a recovery plan without the transactions that the clone already contains."""
     gtids = plan.gtids - GtidSet.parse(baseline.instance.gtid_executed)
     last = plan.last if gtids else None
     return replace(plan, backup=as_cloned(plan.backup, baseline), gtids=gtids, last=last, baseline=baseline)

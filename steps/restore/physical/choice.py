@@ -20,7 +20,7 @@ from steps.restore.physical.seed import obstacles, seeded_from
 from steps.s3.bucket import Bucket
 
 FINISHED_ANNOTATION = "tiphys.dev/restored-by"
-"""Annotation with the run that finished restoring a physical backup."""
+"""InnoDBCluster annotation with the name of the run that finished restoring a physical backup into the cluster."""
 
 
 def open_backup(bucket: Bucket, name: str) -> PhysicalBackup:
@@ -28,7 +28,10 @@ def open_backup(bucket: Bucket, name: str) -> PhysicalBackup:
 
 
 def unfinished_backup(cluster: Object | None, workflow: str = "") -> str:
-    """Return the physical backup whose restore into a cluster is unfinished or belongs to this run, or ""."""
+    """Return the name of the physical backup that is being restored into a cluster, or an empty string.
+
+    A finished restore also counts if the run `workflow` finished it.
+    """
     finished_by = lookup(cluster, "metadata", "annotations", FINISHED_ANNOTATION) if cluster else None
     return seeded_from(cluster) if not finished_by or finished_by == workflow else ""
 
@@ -38,7 +41,7 @@ class NewCluster:
     """The cluster that a restore is asked to create.
 
     Attributes:
-        needs_dump: The parts of the request that only a dump can serve.
+        needs_dump: Reasons why the request requires a dump instead of a physical backup.
     """
 
     kube: Kube
@@ -49,7 +52,7 @@ class NewCluster:
     needs_dump: list[str] = field(default_factory=list)
 
     def plan(self, backup: PhysicalBackup) -> tuple[ClusterRequest, SourceSpec | None]:
-        """Return the request with the backup's version and settings, and the spec that `like` names."""
+        """Return the cluster request with the backup's version and settings, and the spec to copy if `like` is set."""
         manifest = backup.manifest
         source = read_source(self.kube, self.like, backup.source, manifest.name) if self.like else None
         copied = spec_for(source, self.name)[0].get("mycnf", "") if source else ""
@@ -73,7 +76,7 @@ class NewCluster:
             raise refusal(backup.name, reasons)
 
     def accepts(self, backup: Backup) -> bool:
-        """Return whether `latest` may choose a physical backup, and log the reason if it may not."""
+        """Return whether `backup=latest` may choose this physical backup. If not, log the reason."""
         try:
             self.check(backup)
         except Temporary:
@@ -98,7 +101,7 @@ class NewCluster:
                 found = [parse_backup(backup, read_head(self.bucket, backup))]
             except Temporary:
                 raise
-            except StepError:  # The lookup of a dump reports the error, or finds a dump that another tool made.
+            except StepError:  # The later dump lookup reports this error, or finds a dump that another tool made.
                 return []
         usable = [item for item in found if not item.physical or (backup == "latest" and self.accepts(item))]
         if found and not usable:

@@ -10,7 +10,7 @@ from steps.restore.physical.requirements import ARCHITECTURE_LABEL, architecture
 
 
 def node_architectures(kube: Kube) -> set[str]:
-    """Return the CPU architectures of the nodes, or that of this pod if the nodes cannot be read."""
+    """Return the nodes' CPU architectures, or this pod's architecture if the nodes cannot be read."""
     found: set[str] = set()
     if kube.may("list", "nodes"):
         found = {lookup(node, "metadata", "labels", ARCHITECTURE_LABEL) or "" for node in kube.all("nodes")}

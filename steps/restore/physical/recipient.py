@@ -16,7 +16,7 @@ from steps.restore.rows import Target
 
 METADATA = "mysql_innodb_cluster_metadata"
 _INCOMPATIBLE = frozenset({*range(3864, 3874), 1021, 1114, 3675})
-"""Errors of CLONE that a retry cannot fix: another version, platform or setting, a missing plugin, or a full disk."""
+"""CLONE errors that a retry cannot fix: a mismatched version, platform or setting, a missing plugin, or a full disk."""
 _FOREIGN_ACCOUNTS = rf"""
 SELECT user, host FROM mysql.user WHERE (user LIKE 'mysql\_innodb\_cluster\_%' OR user = 'tiphys_binlogs')
 AND CAST(user AS BINARY) NOT IN (
@@ -26,14 +26,19 @@ AND CAST(user AS BINARY) NOT IN (
 
 
 def hold_back(connection: Any) -> None:
-    """Keep the source's events and replication channels from starting. A clone keeps the server's persisted values."""
+    """Keep the source's scheduled events and replication channels from starting after the clone.
+
+    The settings are persisted, because a clone does not overwrite the recipient's persisted variables.
+    """
     if query(connection, "SELECT @@global.event_scheduler")[0][0] != "DISABLED":
         query(connection, "SET PERSIST event_scheduler = OFF")
     query(connection, "SET PERSIST_ONLY skip_replica_start = ON")
 
 
 def watch_clone(connection: Any, donor: str) -> bool:
-    """Return whether the server has restarted with the cloned data, and end a clone from an earlier attempt's donor.
+    """Return whether the server has restarted with the cloned data.
+
+    If the server is still cloning from the donor of an earlier attempt, that clone is killed.
 
     Raises:
         StepError: The server rejected the backup.
@@ -45,7 +50,7 @@ def watch_clone(connection: Any, donor: str) -> bool:
     status = "SELECT state, source, pid, error_no, error_message FROM performance_schema.clone_status"
     for state, source, session_id, number, message in query(connection, status):
         if state == "In Progress" and donor and source != donor:
-            # The server would try to reach the old address for five minutes.
+            # Otherwise the server would keep trying the old donor's address for five minutes.
             log("clone-restarted", old_donor=source, donor=donor)
             with suppress(mysql.connector.Error):  # The clone may have just failed by itself.
                 query(connection, f"KILL QUERY {session_id:d}")
@@ -59,7 +64,10 @@ def watch_clone(connection: Any, donor: str) -> bool:
 
 
 def remove_channels(connection: Any) -> None:
-    """Remove the source's replication channels. They hold its passwords, and MySQL Shell refuses such a server."""
+    """Remove the replication channels that were cloned from the source.
+
+    They contain the source's replication passwords, and MySQL Shell refuses a server that has such channels.
+    """
     for (channel,) in query(connection, "SELECT channel_name FROM performance_schema.replication_connection_status"):
         if not channel.startswith("group_replication_"):
             query(connection, "STOP REPLICA FOR CHANNEL %s", [channel])
@@ -79,10 +87,11 @@ def accepts(address: str, credentials: Credentials) -> bool:
 
 
 def admit_operator(connection: Any, operator: Credentials) -> None:
-    """Do the work that the sidecar omits if it restarts after the clone.
+    """Drop the source's cluster metadata, and set the password of the operator's account.
 
-    Such a sidecar finds the source's metadata and reports the server as configured, although the operator's account
-    still has the source's password. The password is set last, because the operator starts as soon as it can log in.
+    The operator's sidecar omits this work if it restarts after the clone. It then finds the source's metadata and
+    reports the server as configured, although the operator's account still has the source's password. The password is
+    set last, because the operator starts as soon as it can log in.
     """
     ((was_read_only,),) = query(connection, "SELECT @@super_read_only")
     query(connection, "SET SESSION sql_log_bin = 0")
@@ -95,7 +104,7 @@ def admit_operator(connection: Any, operator: Credentials) -> None:
 
 
 def remove_source_state(target: Target, manifest: Manifest) -> None:
-    """Drop the accounts that belong to the source cluster, and enable the events that its primary had enabled."""
+    """Drop the source cluster's own accounts and channels, and enable the events that were enabled on its primary."""
     enabled = {tuple(event) for event in (manifest.physical or {}).get("enabledEvents", ())}
     with target.session() as connection:
         remove_channels(connection)

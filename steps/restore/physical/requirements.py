@@ -24,9 +24,9 @@ _MUST_MATCH = {
     "character_set_filesystem": "binary",
     **FULL_TEXT,
 }
-"""Variables that must have the source's value for the copied files to be usable, with MySQL's defaults."""
+"""Variables that must match the source for the cloned files to be usable. Each maps to MySQL's default value."""
 _FIRST_FLEXIBLE = (8, 0, 37)
-"""The first version that can clone another patch release of its series."""
+"""The first MySQL version that can clone from a different patch release of the same series."""
 
 
 def refusal(backup: str, reasons: Collection[str]) -> Refused:
@@ -65,7 +65,7 @@ def required_settings(manifest: Manifest) -> dict[str, str]:
 
 
 def added_settings(manifest: Manifest, chosen: Mapping[str, str]) -> dict[str, str]:
-    """Return the source's settings that are not MySQL's defaults and that a new cluster's mycnf does not set."""
+    """Return the source's non-default settings, except those in `chosen`, which the new cluster's `mycnf` sets."""
     added = differences(manifest.settings.variables, DEFAULTS, [*RESULTS, *LIMITS, TRANSACTION_LIMIT])
     required = required_settings(manifest)
     added |= {name: value for name, value in required.items() if not same_value(value, _MUST_MATCH[name])}
@@ -76,7 +76,10 @@ def added_settings(manifest: Manifest, chosen: Mapping[str, str]) -> dict[str, s
 
 
 def mycnf_of(manifest: Manifest, given: str, copied: str = "") -> str:
-    """Return the `mycnf` parameter of a new cluster. `copied` is the option file that it gets through `like`."""
+    """Return the `mycnf` parameter of a new cluster: the `given` settings plus those that the backup needs.
+
+    `copied` is the option file that the new cluster copies from the cluster spec selected by `like`.
+    """
     added = added_settings(manifest, settings_of(copied) | settings_of(my_cnf(given)))
     return ";".join(filter(None, [as_parameter(added), given]))
 
@@ -109,5 +112,5 @@ def spec_problems(manifest: Manifest, spec: Mapping[str, Any], architectures: Co
 
 
 def _same(recorded: str, value: str) -> bool:
-    """Compare two values. The server reports the character set utf8 as utf8mb3."""
+    """Return whether two values of a setting are equal. The server reports the character set utf8 as utf8mb3."""
     return same_value(recorded, value) or same_value(recorded.replace("utf8mb3", "utf8"), value)

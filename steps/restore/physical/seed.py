@@ -2,7 +2,8 @@
 
 After the clone, the operator's sidecar logs in with the password in the cluster's root Secret, and it does not reset
 that password (sidecar_main.py, 9.1.0-2.2.2). The Secret therefore holds the backup's password until the group exists.
-The sidecar reads `spec.initDB` each time it starts, so a retry can point it at a new address. No cluster is deleted.
+The sidecar reads `spec.initDB` each time it starts, so a retry can give it a new donor address without deleting the
+cluster.
 """
 
 from __future__ import annotations
@@ -41,9 +42,9 @@ from steps.restore.rows import Target
 BACKUP_ANNOTATION = "tiphys.dev/physical-backup"
 """Annotation with the name of the physical backup from which a cluster was created."""
 NEXT_PASSWORD = "nextRootPassword"
-"""Key in the root Secret with the cluster's own password, while rootPassword is the one in the backup."""
+"""Root Secret key that holds the new cluster's own password for as long as `rootPassword` holds the backup's."""
 STALL_SECONDS = 1800.0
-"""Timeout for a restore that makes no progress. It includes pulling images and the recovery after the clone."""
+"""Timeout for a restore that makes no progress. It must allow for image pulls and the recovery after the clone."""
 
 
 class HeldBackup(PhysicalBackup):
@@ -84,14 +85,16 @@ def seed(
     build: Callable[[], tuple[Object, Object]],
     seconds: float = STALL_SECONDS,
 ) -> None:
-    """Create a cluster of one server from a backup, or continue an interrupted attempt. Its event scheduler stays off.
+    """Create a single-server cluster from a backup, or continue an interrupted attempt.
+
+    The new server's event scheduler is left off.
 
     Args:
         build: Returns the InnoDBCluster and its root Secret. It is called only if the cluster does not exist.
-        seconds: Timeout without progress.
+        seconds: Maximum time for which the restore may make no progress.
 
     Raises:
-        Refused: The cluster could not use the backup, or has another origin. Nothing was changed.
+        Refused: The cluster could not use the backup, or exists and was not created from it. Nothing was changed.
         StepError: The backup is damaged, or the server rejected it.
     """
     manifest, cluster, secret = backup.manifest, kube.find("innodbclusters", name), None
@@ -120,7 +123,7 @@ def seed(
 
 @contextmanager
 def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
-    """Serve a backup on this pod's address, which is the one that it uses to reach the API server."""
+    """Serve a backup on this pod's IP address, taken from the pod's route to the API server."""
     api = os.environ.get("KUBERNETES_SERVICE_HOST") or "127.0.0.1"
     if ":" in api:
         raise Refused("MySQL cannot clone from an IPv6 address. Choose a backup that was made with method=tiphys.")
@@ -133,7 +136,7 @@ def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise
-            donor = stack.enter_context(serve(backup, host, 0, login))  # Local pods share an address.
+            donor = stack.enter_context(serve(backup, host, 0, login))  # Pods of the local platform share one IP.
         yield donor
 
 
@@ -163,7 +166,7 @@ def _create(kube: Kube, backup: PhysicalBackup, resource: Object, secret: Object
 
 @contextmanager
 def _donor_secret(kube: Kube, cluster: Object, login: Credentials) -> Iterator[None]:
-    """Provide the donor's password until the block ends. Without it, the operator cannot use the donor's address."""
+    """Keep the donor's password in a Secret during the `with` block. The operator needs it to connect to the donor."""
     name = f"{name_of(cluster)}-clone-donor"
     owner = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "name": name_of(cluster)}
     owner["uid"] = cluster["metadata"]["uid"]
@@ -183,7 +186,10 @@ def _donor_secret(kube: Kube, cluster: Object, login: Credentials) -> Iterator[N
 
 
 def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, seconds: float) -> Target:
-    """Guide the first server through the clone, and return it when the operator has made it a primary."""
+    """Wait until the first server has cloned the backup and become the primary, and return that server.
+
+    The server is prepared for each phase of the clone along the way.
+    """
     bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
     for _ in (attempts := poll(seconds, interval=0.5)):
         if not isinstance(donor.failure, Temporary):  # After an outage of S3, the server reconnects by itself.
@@ -208,7 +214,10 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
 
 
 def _advance(kube: Kube, name: str, backup: HeldBackup, donor: str) -> Target | str:
-    """Do what the first server needs now. Return it if it is the primary, and otherwise what is still missing."""
+    """Run the SQL that the first server needs in its current phase of the clone.
+
+    Return the server once it is the primary. Until then, return a description of what the restore is waiting for.
+    """
     cluster, pods = kube.cluster(name), kube.servers(name)
     if is_rejected(cluster) and not pods:
         raise StepError(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
@@ -240,7 +249,7 @@ def _advance(kube: Kube, name: str, backup: HeldBackup, donor: str) -> Target | 
 
 
 def _take_over(kube: Kube, cluster: Object, backup: PhysicalBackup, target: Target) -> None:
-    """Check the cloned data, remove what belongs to the source, and switch to the cluster's own password."""
+    """Check the cloned GTIDs, remove the source's accounts and channels, and set the new cluster's root password."""
     manifest, secret = backup.manifest, cluster["spec"]["secretName"]
     with target.session() as connection:
         gtids = cloned_gtids(manifest, executed(connection))

@@ -1,4 +1,4 @@
-"""The `clone-backup` step, and the part of the `restore` step that follows it."""
+"""The `clone-backup` step, and the part of the `restore` step that runs after the clone."""
 
 from __future__ import annotations
 
@@ -109,10 +109,13 @@ def finish_clone(
     keep_events_disabled: bool,
     later_settings: dict[str, str],
 ) -> RestoreOutputs:
-    """Replay `plan`, if there is one, on a cluster that has cloned a backup, and then let its events run.
+    """Replay the binlogs in `plan`, if any, on a cluster that has cloned a backup. Then start the event scheduler.
+
+    The scheduler stays off if the cluster's `mycnf` turns it off.
 
     Raises:
-        Refused: An earlier run has finished the data, or has begun a recovery that this run does not continue.
+        Refused: An earlier run restored the cluster to another point, or began a recovery that this run does not
+            continue.
     """
     runs_events = same_value(settings_of(cluster["spec"].get("mycnf", "")).get("event_scheduler", "ON"), "ON")
     with target.session() as connection:
@@ -131,7 +134,7 @@ def finish_clone(
                 if later_settings.get("partial_revokes") == "ON":
                     allow_partial_revokes(target)
                 temporary_settings.remember(connection, state, [*recovery.SETTINGS, *state.source_values])
-                if runs_events:  # The scheduler is off only because of the clone, so the recovery must not keep that.
+                if runs_events:  # The scheduler is off only for the clone, so the recovery must not restore OFF.
                     temporary_settings.forget(state, ["event_scheduler"])
                     state.settings["event_scheduler"] = "ON"
                 state.save(connection)
