@@ -10,6 +10,7 @@ from steps.kube.client import Object
 from steps.kube.pods import name_of
 from steps.kube.workflows import OVER, nodes_of, phase_of
 from steps.locks.record import read_annotation
+from steps.parameters import spelling
 
 _SWITCH = {Kind.PRIMARY_SWITCHED}
 _RESTART = _SWITCH | {Kind.SHUT_DOWN, Kind.POD_DELETED, Kind.EVICTED}
@@ -34,7 +35,8 @@ def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
     for workflow in workflows:
         specs = (dig(workflow, "status", "storedWorkflowTemplateSpec"), workflow.get("spec"))
         values = {p["name"]: p.get("value") for spec in specs for p in dig(spec, "arguments", "parameters") or []}
-        if values.get("cluster") != cluster or str(values.get("dry-run")).lower() == "true":
+        is_dry = spelling.normalize("boolean", str(values.get("dry-run"))) == "true"
+        if is_dry or values.get("cluster") != cluster:
             continue
         steps = [
             {"name": node.get("templateName"), "startedAt": node.get("startedAt"), "finishedAt": node.get("finishedAt")}

@@ -243,3 +243,10 @@ def test_second_collection_keeps_the_log_of_a_pod_that_is_gone() -> None:
 def test_without_any_evidence_the_cause_is_unknown() -> None:
     at = real("healthy").at
     assert diagnose(Evidence("demo", "tiphys", at, at)).kind == "unknown"
+
+
+@pytest.mark.parametrize(("typed", "counts"), [("true", False), (" Yes", False), ("1", False), ("no", True)])
+def test_dry_run_in_any_spelling_cannot_have_caused_a_disruption(typed, counts):
+    parameters = [{"name": "cluster", "value": "shop"}, {"name": "dry-run", "value": typed}]
+    run = {"metadata": {"name": "drill"}, "spec": {"arguments": {"parameters": parameters}}}
+    assert bool(own_runs.of_cluster([run], "shop")) == counts
