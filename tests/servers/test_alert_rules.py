@@ -249,7 +249,7 @@ def test_backup_alerts_fire_exactly_if_the_check_has_a_finding(promtool: Promtoo
         ]
         meta = {"name": "shop", "namespace": "team", "labels": {"tiphys.dev/backups": label}}
         meta["creationTimestamp"] = (now - timedelta(hours=age)).isoformat()
-        catalog = SimpleNamespace(at=now, latest=lambda *_, found=found: found)
+        catalog = SimpleNamespace(at=now, latest=lambda *_, found=found, **__: found)
         status = backup_status({"metadata": meta}, catalog, timedelta(hours=limit))
         (entry,) = json.loads(cluster_metrics([], [], {"shop": status}))
         values = {key: int(value) for key, value in entry.items() if key != "cluster"}

@@ -117,7 +117,8 @@ def test_no_late_report_without_a_measurement_or_if_a_report_exists(bucket: Buck
 def test_exit_handler_runs_undo_first_and_without_s3() -> None:
     spec = build().to_dict()["spec"]
     templates = {each["name"]: each for each in spec["templates"]}
-    (undo,), (late,), _ = templates[spec["onExit"]]["steps"]
+    (undo,), (late,), _, (last,) = templates[spec["onExit"]]["steps"]
+    assert last["template"] == "tiphys-notify"
     assert undo["template"] == "drill-undo"
     assert undo["when"] == "{{workflow.parameters.dry-run}} != true", "a dry run changes nothing"
     assert late["template"] == "drill-late-report" and late["when"] == "{{workflow.status}} != Succeeded"

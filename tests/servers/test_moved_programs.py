@@ -9,7 +9,7 @@ def test_deprecation_warning_names_the_importing_line(tmp_path):
     result = subprocess.run(
         [sys.executable, "-W", "always", tmp_path / "old.py"], capture_output=True, text=True, check=True
     )
-    assert "old.py:2: DeprecationWarning: steps.drill.measure.Measured is steps.drills.measurement." in result.stderr
+    assert "old.py:2: DeprecationWarning: steps.drill.measure.Measured has moved to steps.drills." in result.stderr
 
 
 def test_moved_module_runs_under_its_old_name():
