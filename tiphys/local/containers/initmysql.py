@@ -33,7 +33,9 @@ def initial_settings(folder: str) -> list[str]:
     """Return the options in `folder`'s ``*.cnf`` files that must be set at initialization, as ``name=value``."""
     files = sorted(Path(folder).glob("*.cnf")) if folder else []
     found = {name: value for file in files for name, value in settings_of(file.read_text()).items()}
-    return [f"{name}={found[name]}" for name in INITIAL if found.get(name, "").isalnum()]
+    settings = [f"{name}={found[name]}" for name in INITIAL if found.get(name, "").isalnum()]
+    # Other values need their own template directory, which the read-only image mysql-local cannot create.
+    return [setting for setting in settings if setting not in ("innodb_page_size=16384", "lower_case_table_names=0")]
 
 
 def main(argv: Sequence[str] | None = None) -> int:
