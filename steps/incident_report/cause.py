@@ -10,9 +10,10 @@ from datetime import datetime
 
 from steps.incident_report import error_log, log_signs, own_runs, pod_signs
 from steps.incident_report.error_log import Line
-from steps.incident_report.evidence import Evidence, dig, event_time, parse_time
+from steps.incident_report.evidence import Evidence, event_time, parse_time
 from steps.incident_report.signs import Kind, Sign, within
 from steps.kube.pods import is_terminating, name_of, why_not_ready
+from steps.mysql.source_spec import lookup
 
 EPISODE_SECONDS = 120
 """Maximum time between two signs of failure that belong to one incident.
@@ -69,7 +70,7 @@ class _History:
         self._created = {name_of(pod): parse_time(pod["metadata"].get("creationTimestamp")) for pod in evidence.servers}
         for pod in evidence.servers:
             with suppress(TypeError, ValueError, KeyError):
-                info = json.loads(dig(pod, "metadata", "annotations", "mysql.oracle.com/membership-info"))
+                info = json.loads(lookup(pod, "metadata", "annotations", "mysql.oracle.com/membership-info"))
                 if info["status"] == "ONLINE" and (at := parse_time(info["lastTransitionTime"])):
                     self._online.append((name_of(pod), at))
 
@@ -111,7 +112,7 @@ def diagnose(evidence: Evidence) -> Cause:
         return special
     lines = error_log.server_lines(evidence)
     history = _History(evidence, lines)
-    created = parse_time(dig(evidence.resource, "metadata", "creationTimestamp"))
+    created = parse_time(lookup(evidence.resource, "metadata", "creationTimestamp"))
     signs = [*pod_signs.find(evidence), *log_signs.find(lines, evidence.expected_pods)]
     # Events outlive a deleted cluster of the same name.
     episodes = _episodes([sign for sign in signs if not created or sign.at >= created], history)
@@ -210,13 +211,13 @@ def _lifecycle(evidence: Evidence) -> Cause | None:
     if is_terminating(resource):
         at = parse_time(resource["metadata"]["deletionTimestamp"])
         return Cause(Kind.CLUSTER_DELETED, at=at, proof=("The InnoDBCluster has a deletionTimestamp.",))
-    status = dig(resource, "status", "cluster", "status")
-    if dig(resource, "status", "createTime") or status not in _BEFORE_START or evidence.online:
+    status = lookup(resource, "status", "cluster", "status")
+    if lookup(resource, "status", "createTime") or status not in _BEFORE_START or evidence.online:
         return None
     problems = [event for event in evidence.events if event.get("type") != "Normal"]
     proof = [f"The operator has not created the group. The cluster's status is {status or 'not set'}."]
     proof += [
-        f"Event of {dig(event, 'involvedObject', 'name')}: {event.get('reason')}: {event.get('message')}"
+        f"Event of {lookup(event, 'involvedObject', 'name')}: {event.get('reason')}: {event.get('message')}"
         for event in sorted(problems, key=lambda event: str(event_time(event)))[-3:]
     ]
     return Cause(Kind.NEVER_STARTED, proof=(*proof, *_states(evidence, evidence.expected_pods))[:MOST_PROOF])

@@ -8,13 +8,14 @@ from functools import partial
 
 from steps.errors import StepError
 from steps.incident_report import members, operator_log, own_runs
-from steps.incident_report.evidence import ContainerRun, Evidence, Gap, container_runs, dig, event_time
+from steps.incident_report.evidence import ContainerRun, Evidence, Gap, container_runs, event_time
 from steps.incident_report.gather import SOURCE_SECONDS, Gatherer, Reading
 from steps.incident_report.redact import secret_values
 from steps.kube.client import Kube, Object
 from steps.kube.errors import NotFound
 from steps.kube.pods import name_of
 from steps.mysql.connection import Credentials, root_credentials
+from steps.mysql.source_spec import lookup
 from steps.mysql.spec_references import references
 from steps.mysql.topology import server_addresses
 
@@ -76,7 +77,7 @@ class Collector:
                 partial(self._node, name),
                 grant=NODE_GRANT.format(namespace=kube.namespace),
             )
-            for name in sorted({dig(pod, "spec", "nodeName") or "" for pod in servers} - {""})
+            for name in sorted({lookup(pod, "spec", "nodeName") or "" for pod in servers} - {""})
         ]
         reading_secrets = [
             start(f"Secret {name}", partial(self._secret, name), remedy=SECRET_REMEDY)
@@ -137,12 +138,12 @@ class Collector:
     def _node(self, name: str) -> Object:
         """Return a node without its annotations and its list of images, which concern other teams."""
         node = self._kube.get("nodes", name)
-        status = {key: dig(node, "status", key) for key in ("conditions", "capacity", "allocatable", "nodeInfo")}
-        spec = {key: dig(node, "spec", key) for key in ("unschedulable", "taints")}
+        status = {key: lookup(node, "status", key) for key in ("conditions", "capacity", "allocatable", "nodeInfo")}
+        spec = {key: lookup(node, "spec", key) for key in ("unschedulable", "taints")}
         return {"kind": "Node", "metadata": {"name": name}, "spec": spec, "status": status}
 
     def _secret_names(self, resource: Object | None) -> list[str]:
-        spec = dig(resource, "spec") or {}
+        spec = lookup(resource, "spec") or {}
         named = {name for kind, name in references(spec, optional=True) if kind == "Secret"}
         named |= {
             spec.get("secretName", ""),

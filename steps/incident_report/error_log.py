@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
-from steps.incident_report.evidence import SERVER, Evidence, dig, parse_time
+from steps.incident_report.evidence import SERVER, Evidence, parse_time
 from steps.kube.pods import name_of
+from steps.mysql.source_spec import lookup
 
 _TIME = r"\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)"
 _LINE = re.compile(rf"({_TIME}) +\d+ \[(\w+)\] \[([\w-]+)\] \[\w+\] (.*)")
@@ -62,7 +63,7 @@ def server_lines(evidence: Evidence) -> list[Line]:
     for pod, text in logs:
         for line in parse(pod, text):
             lines.setdefault((line.at, pod, line.code), line)
-    pods = {dig(pod, "status", "podIP"): name_of(pod) for pod in evidence.seen_servers}
+    pods = {lookup(pod, "status", "podIP"): name_of(pod) for pod in evidence.seen_servers}
 
     def pod_of(address: re.Match[str]) -> str:
         first = address[1].partition(".")[0]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from typing import Any
 
 from steps.kube.client import Object
 from steps.kube.pods import name_of
+from steps.mysql.source_spec import lookup
 from steps.mysql.topology import Topology, View, locate_members, majority_topology, server_addresses
 
 SERVER = "mysql"
@@ -92,7 +92,7 @@ class Evidence:
         """Names of the server pods that the spec asks for, or of those that exist if the spec is unknown."""
         if self.resource is None:
             return [name_of(pod) for pod in self.servers]
-        return [f"{self.cluster}-{ordinal}" for ordinal in range(int(dig(self.resource, "spec", "instances") or 1))]
+        return [f"{self.cluster}-{ordinal}" for ordinal in range(int(lookup(self.resource, "spec", "instances") or 1))]
 
     @property
     def seen_servers(self) -> list[Object]:
@@ -136,13 +136,6 @@ class Evidence:
         )
 
 
-def dig(value: Any, *keys: str) -> Any:
-    """Return a nested field, or None if any level is missing."""
-    for key in keys:
-        value = value.get(key) if isinstance(value, dict) else None
-    return value
-
-
 def parse_time(text: object) -> datetime | None:
     """Parse an ISO 8601 time and convert it to UTC. A time without a zone is in UTC. Return None for anything else."""
     try:
@@ -155,15 +148,18 @@ def parse_time(text: object) -> datetime | None:
 def event_time(event: Object) -> datetime | None:
     """Return when an Event last occurred. The field depends on the API through which it was recorded."""
     return parse_time(
-        dig(event, "series", "lastObservedTime")
+        lookup(event, "series", "lastObservedTime")
         or event.get("lastTimestamp")
         or event.get("eventTime")
-        or dig(event, "metadata", "creationTimestamp")
+        or lookup(event, "metadata", "creationTimestamp")
     )
 
 
 def container_statuses(pod: Object) -> list[Object]:
-    return [*(dig(pod, "status", "initContainerStatuses") or []), *(dig(pod, "status", "containerStatuses") or [])]
+    return [
+        *(lookup(pod, "status", "initContainerStatuses") or []),
+        *(lookup(pod, "status", "containerStatuses") or []),
+    ]
 
 
 def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | None]]:
@@ -172,7 +168,7 @@ def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | N
     The tuple holds the run, whether its log must be requested with `previous`, and its `terminated` state or None.
     """
     for status in container_statuses(pod):
-        state, last = status.get("state") or {}, dig(status, "lastState", "terminated")
+        state, last = status.get("state") or {}, lookup(status, "lastState", "terminated")
         run = ContainerRun(name_of(pod), pod["metadata"].get("uid", ""), status["name"], status.get("restartCount", 0))
         if "waiting" in state:
             # The restart count grows only when the next run starts.
@@ -185,4 +181,4 @@ def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | N
 
 
 def conditions(obj: Object) -> dict[str, Object]:
-    return {condition["type"]: condition for condition in dig(obj, "status", "conditions") or []}
+    return {condition["type"]: condition for condition in lookup(obj, "status", "conditions") or []}

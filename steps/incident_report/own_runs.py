@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.incident_report.evidence import Evidence, dig, parse_time
+from steps.incident_report.evidence import Evidence, parse_time
 from steps.incident_report.signs import Kind, Sign, within
 from steps.kube.client import Object
 from steps.kube.pods import name_of
 from steps.kube.workflows import OVER, nodes_of, phase_of
 from steps.locks.record import read_annotation
+from steps.mysql.source_spec import lookup
 from steps.parameters import spelling
 
 _SWITCH = {Kind.PRIMARY_SWITCHED}
@@ -33,8 +34,8 @@ def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
     """Return a short record of each run on a cluster. Parameters are left out, because they can hold secrets."""
     records = []
     for workflow in workflows:
-        specs = (dig(workflow, "status", "storedWorkflowTemplateSpec"), workflow.get("spec"))
-        values = {p["name"]: p.get("value") for spec in specs for p in dig(spec, "arguments", "parameters") or []}
+        specs = (lookup(workflow, "status", "storedWorkflowTemplateSpec"), workflow.get("spec"))
+        values = {p["name"]: p.get("value") for spec in specs for p in lookup(spec, "arguments", "parameters") or []}
         is_dry = spelling.normalize("boolean", str(values.get("dry-run"))) == "true"
         if is_dry or values.get("cluster") != cluster:
             continue
@@ -46,11 +47,11 @@ def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
         records.append(
             {
                 "metadata": {"name": name_of(workflow)},
-                "template": dig(workflow, "spec", "workflowTemplateRef", "name") or "",
+                "template": lookup(workflow, "spec", "workflowTemplateRef", "name") or "",
                 "fault": values.get("fault"),
                 "phase": phase_of(workflow),
-                "startedAt": dig(workflow, "status", "startedAt"),
-                "finishedAt": dig(workflow, "status", "finishedAt"),
+                "startedAt": lookup(workflow, "status", "startedAt"),
+                "finishedAt": lookup(workflow, "status", "finishedAt"),
                 "steps": steps,
             }
         )

@@ -8,10 +8,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from steps.incident_report import error_log, log_signs
-from steps.incident_report.evidence import SERVER, Evidence, conditions, container_runs, dig, event_time, parse_time
+from steps.incident_report.evidence import SERVER, Evidence, conditions, container_runs, event_time, parse_time
 from steps.incident_report.signs import Kind, Sign, within
 from steps.kube.client import Object
 from steps.kube.pods import name_of
+from steps.mysql.source_spec import lookup
 
 STOP_SECONDS = 180
 """Maximum time from the kubelet's decision to stop a container until its exit. The grace period is 120 s."""
@@ -114,23 +115,23 @@ def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind,
 
 def _rebooted_node(evidence: Evidence, pod: Object, at: datetime) -> str:
     for node in evidence.nodes:
-        changed = parse_time(dig(conditions(node), "Ready", "lastTransitionTime"))
-        if name_of(node) == dig(pod, "spec", "nodeName") and changed and within(changed, at, 60, 120):
+        changed = parse_time(lookup(conditions(node), "Ready", "lastTransitionTime"))
+        if name_of(node) == lookup(pod, "spec", "nodeName") and changed and within(changed, at, 60, 120):
             return name_of(node)
     return ""
 
 
 def _events(evidence: Evidence) -> Iterator[Sign]:
     """Yield the signs of failure in Events. A failed probe alone is ignored, because probes also fail after a crash."""
-    cordoned = {name_of(node) for node in evidence.nodes if dig(node, "spec", "unschedulable")}
+    cordoned = {name_of(node) for node in evidence.nodes if lookup(node, "spec", "unschedulable")}
     for event in evidence.events:
-        pod, at, message = dig(event, "involvedObject", "name"), event_time(event), str(event.get("message") or "")
-        if at is None or dig(event, "involvedObject", "kind") != "Pod" or pod not in evidence.expected_pods:
+        pod, at, message = lookup(event, "involvedObject", "name"), event_time(event), str(event.get("message") or "")
+        if at is None or lookup(event, "involvedObject", "kind") != "Pod" or pod not in evidence.expected_pods:
             continue
         for reason, pattern, kind, detail in _EVENTS:
             if event.get("reason") == reason and pattern.match(message):
                 sign = Sign(kind, pod, at, (f"{at:%H:%M:%S} Event of {pod}: {reason}: {message}",), detail)
-                if kind is Kind.POD_DELETED and (node := dig(event, "source", "host")) in cordoned:
+                if kind is Kind.POD_DELETED and (node := lookup(event, "source", "host")) in cordoned:
                     proof = (*sign.proof, f"Its node {node} is cordoned.")
                     sign = replace(sign, kind=Kind.EVICTED, proof=proof, detail=f"node {node} is cordoned")
                 yield sign
@@ -167,7 +168,7 @@ def _replacements(evidence: Evidence, known: Sequence[Sign]) -> list[Sign]:
     claims = {name_of(claim): parse_time(claim["metadata"].get("creationTimestamp")) for claim in evidence.claims}
     for pod in evidence.servers:
         name, at = name_of(pod), parse_time(pod["metadata"].get("creationTimestamp"))
-        older = [claims.get(f"datadir-{name}"), parse_time(dig(evidence.resource, "status", "createTime"))]
+        older = [claims.get(f"datadir-{name}"), parse_time(lookup(evidence.resource, "status", "createTime"))]
         if at is None or not all(time and (at - time).total_seconds() > 60 for time in older):
             continue
         if not any(sign.pod == name and within(sign.at, at, 900, 5) for sign in known):
@@ -179,7 +180,7 @@ def _replacements(evidence: Evidence, known: Sequence[Sign]) -> list[Sign]:
 def _nodes(evidence: Evidence) -> Iterator[Sign]:
     nodes = {name_of(node): conditions(node) for node in evidence.nodes}
     for pod in evidence.seen_servers:
-        node = dig(pod, "spec", "nodeName")
+        node = lookup(pod, "spec", "nodeName")
         for name, condition in nodes.get(node, {}).items():
             is_lost = name == "Ready" and condition["status"] != "True"
             # Pressure is a cause only if the member is down.

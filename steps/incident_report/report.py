@@ -15,11 +15,12 @@ from typing import Any
 from steps.health.finding import CRITICAL, OK, SEVERITIES, WARNING, Finding
 from steps.incident_report import error_log, present, timeline, wording
 from steps.incident_report.cause import Cause
-from steps.incident_report.evidence import SERVER, Evidence, Gap, container_statuses, dig
+from steps.incident_report.evidence import SERVER, Evidence, Gap, container_statuses
 from steps.incident_report.redact import Redactor
 from steps.incident_report.signs import Kind
 from steps.kube.pods import name_of
 from steps.mysql.gtid import GtidSet
+from steps.mysql.source_spec import lookup
 from steps.report import page
 from steps.report.page import Tile
 
@@ -126,7 +127,7 @@ def _members(evidence: Evidence) -> list[dict[str, Any]]:
         rows.append(
             {
                 "pod": name,
-                "node": dig(pod, "spec", "nodeName") or "",
+                "node": lookup(pod, "spec", "nodeName") or "",
                 "restarts": sum(
                     each.get("restartCount", 0) for each in container_statuses(pod) if each["name"] == SERVER
                 ),

@@ -14,11 +14,12 @@ from steps.declare import artifact, option, outputs_folder, parameter, step, tar
 from steps.incident_report import present, report
 from steps.incident_report.cause import Cause, diagnose
 from steps.incident_report.collect import OPERATOR, Collector
-from steps.incident_report.evidence import Evidence, dig
+from steps.incident_report.evidence import Evidence
 from steps.incident_report.redact import Redactor, inline_secrets
 from steps.incident_report.signs import Kind
 from steps.kube import client
 from steps.log import log
+from steps.mysql.source_spec import lookup
 from steps.mysql.waiting import FAILOVER_SECONDS
 from steps.parameters import NAMESPACE_NAME, Text
 from steps.parameters.spelling import duration_seconds
@@ -74,7 +75,7 @@ def incident_report(
     kube = client.connect(namespace)
     collector = Collector(kube, cluster, operator_namespace)
     evidence = collector.collect(start)
-    has_events = any(dig(event, "involvedObject", "kind") == "InnoDBCluster" for event in evidence.events)
+    has_events = any(lookup(event, "involvedObject", "kind") == "InnoDBCluster" for event in evidence.events)
     if evidence.is_deleted and not evidence.servers and not has_events:
         kube.cluster(cluster)  # The name is probably misspelled. This raises an error that lists the clusters.
     log("evidence-collected", logs=len(evidence.logs), events=len(evidence.events), members=len(evidence.members))

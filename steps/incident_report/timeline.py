@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from steps.incident_report import error_log, operator_log
-from steps.incident_report.evidence import Evidence, conditions, container_runs, dig, event_time, parse_time
+from steps.incident_report.evidence import Evidence, conditions, container_runs, event_time, parse_time
 from steps.incident_report.pod_signs import describe_exit
 from steps.kube.pods import name_of
+from steps.mysql.source_spec import lookup
 
 BAD, NOTE, GOOD, ROUTINE = "bad", "note", "good", "routine"
 FOLD_SECONDS = 2
@@ -107,9 +108,9 @@ def _events(evidence: Evidence) -> Iterator[Entry]:
             tone = NOTE if message.startswith("Liveness") else ROUTINE
         elif reason == "StatusChange" and " to ONLINE. " in message:
             tone = GOOD
-        origin = "operator" if dig(event, "involvedObject", "kind") == "InnoDBCluster" else "Kubernetes"
-        count = int(dig(event, "series", "count") or event.get("count") or 1)
-        yield Entry(at, origin, [str(dig(event, "involvedObject", "name"))], f"{reason}: {message}", tone, count)
+        origin = "operator" if lookup(event, "involvedObject", "kind") == "InnoDBCluster" else "Kubernetes"
+        count = int(lookup(event, "series", "count") or event.get("count") or 1)
+        yield Entry(at, origin, [str(lookup(event, "involvedObject", "name"))], f"{reason}: {message}", tone, count)
 
 
 def _objects(evidence: Evidence) -> Iterator[Entry]:
@@ -118,7 +119,7 @@ def _objects(evidence: Evidence) -> Iterator[Entry]:
         changes.add((pod["metadata"].get("creationTimestamp"), name_of(pod), "The pod was created.", NOTE))
         for run, _, ended in container_runs(pod):
             if ended:
-                is_init = run.container in [each["name"] for each in dig(pod, "spec", "initContainers") or []]
+                is_init = run.container in [each["name"] for each in lookup(pod, "spec", "initContainers") or []]
                 tone = ROUTINE if is_init and not ended.get("exitCode") else BAD
                 changes.add((ended.get("finishedAt"), run.pod, f"The {describe_exit(run.container, ended)}.", tone))
     for node in evidence.nodes:
