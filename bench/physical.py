@@ -3,7 +3,8 @@
 Each Tiphys operation runs in its own process, so that its CPU time and peak memory can be measured. A clone's time
 includes the start of the server on the cloned directory.
 
-Usage: ``python bench/physical.py [--megabytes 3000] [--tables 0]``. Prints one JSON line. It starts its own servers.
+Usage: ``python bench/physical.py [--megabytes 3000] [--copies 1] [--tables 0] [--physical-only]``.
+It starts its own servers and prints one JSON line.
 """
 
 from __future__ import annotations
@@ -11,10 +12,12 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
 import time
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -28,6 +31,8 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
 from backup_server import versity_bucket
 from mysql_group import ROOT, Server
 from physical_help import CLONING, COPY, DONOR, KEY, REPLICA, SOURCE, clone_from, clone_server, s3_environment, sql
+
+from steps.mysql.connection import query, session
 
 PRELUDE = """
 import atexit, os, sys, time
@@ -85,9 +90,13 @@ def step(result: dict[str, Any], code: str, *arguments: str) -> Iterator[str]:
     result["step_mib"] = int(re.search(r"VmHWM:\D+(\d+)", usage)[1]) >> 10
 
 
-def create_data(megabytes: int, tables: int) -> None:
+def create_data(source: Server, megabytes: int, copies: int, tables: int) -> list[str]:
+    """Create and fill the tables, and return the names of those that have rows."""
+    ((pool,),) = sql(SOURCE, "SELECT @@innodb_buffer_pool_size")
     sql(
         SOURCE,
+        f"SET GLOBAL innodb_buffer_pool_size = {max(pool, megabytes << 20)}",  # This only speeds up the inserts.
+        "ALTER INSTANCE DISABLE INNODB REDO_LOG",
         "CREATE DATABASE bench",
         "CREATE TABLE bench.orders (id INT AUTO_INCREMENT PRIMARY KEY, customer INT, token CHAR(32), at DATETIME,"
         " note VARCHAR(200), KEY (customer), KEY (token), KEY (at, customer))",
@@ -101,15 +110,32 @@ def create_data(megabytes: int, tables: int) -> None:
             " SELECT i + 1 FROM n WHERE i < 50000) SELECT RAND() * 1e6, HEX(RANDOM_BYTES(16)),"
             " NOW() - INTERVAL RAND() * 1e8 SECOND, REPEAT(HEX(RANDOM_BYTES(8)), 6) FROM n",
         )
+    names = [f"orders{number}" for number in range(1, copies)]
+    for name in names:
+        copy_orders(source, name)
+    sql(SOURCE, "ALTER INSTANCE ENABLE INNODB REDO_LOG", f"SET GLOBAL innodb_buffer_pool_size = {pool}")
+    return ["orders", *names]
+
+
+def copy_orders(source: Server, name: str) -> None:
+    """Copy the table by importing its tablespace, which is much faster than inserting its rows."""
+    folder = source.folder / "data" / "bench"
+    sql(SOURCE, f"CREATE TABLE bench.{name} LIKE bench.orders", f"ALTER TABLE bench.{name} DISCARD TABLESPACE")
+    with session(SOURCE, 3306, ROOT, read_timeout=600) as connection:
+        query(connection, "FLUSH TABLES bench.orders FOR EXPORT")
+        for suffix in ("ibd", "cfg"):
+            shutil.copyfile(folder / f"orders.{suffix}", folder / f"{name}.{suffix}")
+    sql(SOURCE, f"ALTER TABLE bench.{name} IMPORT TABLESPACE")
 
 
 @click.command()
-@click.option("--megabytes", default=3000, help="Approximate size of the data and its secondary indexes.")
+@click.option("--megabytes", default=3000, help="Approximate size of the table and its secondary indexes.")
+@click.option("--copies", default=1, help="Number of copies of the table.")
 @click.option("--tables", default=0, help="Number of additional empty tables.")
-def main(megabytes: int, tables: int) -> None:
+@click.option("--physical-only", is_flag=True, help="Skip the dump and the native clone. This needs half the disk.")
+def main(megabytes: int, copies: int, tables: int, physical_only: bool) -> None:
     """Measure both kinds of backup and restore, and a native clone."""
-    names = ("physical_backup", "logical_backup", "native_clone", "physical_restore", "logical_restore")
-    results: dict[str, Any] = {name: {} for name in names}
+    results: dict[str, Any] = defaultdict(dict)
     settings = CLONING + f"innodb_buffer_pool_size={max(128, min(megabytes, 1024))}M\n"
     with (
         tempfile.TemporaryDirectory() as temporary,
@@ -118,9 +144,14 @@ def main(megabytes: int, tables: int) -> None:
         clone_server(folder / "target", REPLICA, settings=settings) as target,
     ):
         os.environ.update({**KEY, **s3_environment(bucket), "MYSQL_PWD": ROOT.password})
-        create_data(megabytes, tables)
-        checksum, backups = sql(SOURCE, "CHECKSUM TABLE bench.orders"), {}
-        for kind in ("physical", "logical"):
+        filled = create_data(source, megabytes, copies, tables)
+
+        def contents(address: str) -> list[Any]:
+            count = "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'bench'"
+            return sql(address, count) + sql(address, f"CHECKSUM TABLE bench.{filled[-1]}")
+
+        expected, backups = contents(SOURCE), {}
+        for kind in ["physical"] if physical_only else ["physical", "logical"]:
             result = results[f"{kind}_backup"]
             with measured(result, server=source), step(result, BACK_UP, SOURCE, kind) as backups[kind]:
                 pass
@@ -133,18 +164,22 @@ def main(megabytes: int, tables: int) -> None:
             results["files_mb"] = round(sum(path.stat().st_size for path in data.rglob("*")) / 1e6)
             with clone_server(folder / name, COPY, data, settings):
                 results[name]["seconds_until_started"] = round(time.monotonic() - started, 2)
-                assert sql(COPY, "CHECKSUM TABLE bench.orders") == checksum
+                assert contents(COPY) == expected
 
-        clone("native_clone", SOURCE, 3306)
+        if physical_only:
+            sql(SOURCE, *(f"DROP TABLE bench.{name}" for name in filled))
+        else:
+            clone("native_clone", SOURCE, 3306)
         with step(results["physical_restore"], SERVE, DONOR, backups["physical"]):
             clone("physical_restore", DONOR, 3307)
-        result = results["logical_restore"]
-        with measured(result, server=target), step(result, LOAD, REPLICA, backups["logical"]):
-            pass
-        assert sql(REPLICA, "CHECKSUM TABLE bench.orders") == checksum
-    physical = results["physical_restore"]["seconds_until_started"]
-    results["faster_than_logical"] = round(results["logical_restore"]["seconds"] / physical, 2)
-    results["time_relative_to_native"] = round(physical / results["native_clone"]["seconds_until_started"], 2)
+        if not physical_only:
+            result = results["logical_restore"]
+            with measured(result, server=target), step(result, LOAD, REPLICA, backups["logical"]):
+                pass
+            assert contents(REPLICA) == expected
+            physical = results["physical_restore"]["seconds_until_started"]
+            results["faster_than_logical"] = round(result["seconds"] / physical, 2)
+            results["time_relative_to_native"] = round(physical / results["native_clone"]["seconds_until_started"], 2)
     click.echo(json.dumps({**results, "load_average": round(os.getloadavg()[0], 1)}))
 
 
