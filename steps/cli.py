@@ -105,7 +105,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "Create a verification's scratch cluster.",
     ),
 }
-"""Import path and one-line help of each command. The help is repeated here so that `--help` imports no step."""
+"""Import path and one-line help of each command. The help is duplicated so that `--help` need not import the steps."""
 
 
 class LazyGroup(click.Group):

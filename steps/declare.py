@@ -46,7 +46,7 @@ INTERNAL = ("namespace", "workflow")
 TERMINATION_LOG = Path(os.environ.get("STEP_TERMINATION_LOG", "/dev/termination-log"))
 """File that the kubelet mounts into each container. Argo shows its content as the message of a failed step."""
 MAX_REASON_LENGTH = 1000
-"""Maximum length of a termination message. The kubelet keeps only the last 4,096 bytes, which would drop the cause."""
+"""Maximum length of a termination message. The kubelet cuts off the start of messages over 4,096 bytes."""
 
 
 def outputs_folder() -> Path:
@@ -74,8 +74,8 @@ class StepOption(click.Option):
         if isinstance(value, str):
             typed, value = value, describe(self).normalize(value)
             if self.name == "cluster" and typed != value:
-                # Argo has already named the run's mutex after the untrimmed value.
-                # That mutex would not block other runs on this cluster.
+                # Reject the value instead of trimming it, because Argo has already used it in the mutex name.
+                # A mutex with the untrimmed name would not block other runs on this cluster.
                 raise click.BadParameter(
                     f"{typed[:60]!r} has leading or trailing whitespace. Use {value[:60]!r}", ctx, self
                 )

@@ -22,7 +22,7 @@ _write_lock = threading.RLock()
 
 
 class Event(NamedTuple):
-    """An entry in `events.txt`. The level is info, warning or error."""
+    """A log event as defined in `events.txt`. `level` is "info", "warning" or "error"."""
 
     level: str
     meaning: str
@@ -66,7 +66,7 @@ def log(event: str, **fields: Any) -> None:
     }
     text = json.dumps(line, default=str) + "\n"
     with _write_lock:
-        # print() writes the text and the newline separately, so output from another thread could come between them.
+        # Write the line in one call. With `print()`, another thread could write before the newline.
         sys.stderr.write(text)
         sys.stderr.flush()
 

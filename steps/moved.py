@@ -38,12 +38,12 @@ class MovedModules(MetaPathFinder, Loader):
 
     @cached_property
     def _modules(self) -> set[str]:
-        """The modules that were moved, or from which names were moved or renamed."""
+        """The old names of the modules that were moved, or that contained a name that was moved or renamed."""
         return {old.partition(":")[0] for old in self.table if _is_import_path(old)}
 
     @cached_property
     def _changes(self) -> dict[str, dict[str, str]]:
-        """The entries for class members, keyword arguments and signatures, grouped by module."""
+        """The `moved.txt` entries for class members, keyword arguments and signatures, grouped by module."""
         changes: dict[str, dict[str, str]] = {}
         for old, new in self.table.items():
             if not _is_import_path(old):
@@ -70,7 +70,7 @@ class MovedModules(MetaPathFinder, Loader):
         return spec
 
     def _extend(self, loader: Loader) -> None:
-        """Make the loader of an existing module add the old names to it."""
+        """Patch a module's loader, so that the old names are added to the module when it is imported."""
         execute: Callable[[ModuleType], None] = loader.exec_module
 
         def exec_module(module: ModuleType) -> None:
@@ -82,7 +82,7 @@ class MovedModules(MetaPathFinder, Loader):
         loader.exec_module = exec_module  # type: ignore[method-assign]
 
     def exec_module(self, module: ModuleType) -> None:
-        """Give a module a `__getattr__` that finds missing names at their current location."""
+        """Add a `__getattr__` to a module, which resolves each moved name at its new location."""
         old = module.__name__
 
         def find(name: str) -> Any:
@@ -117,7 +117,7 @@ class _Alias:
 
     def __get__(self, instance: object, cls: type) -> Any:
         if _defining_class(cls, self._old) is not self._owner and self._new in vars(self._owner):
-            # The caller used super(). Looking up the new name on the instance would call the override again.
+            # An override is calling `super()`. Bypass the instance lookup, which would call that override again.
             value = vars(self._owner)[self._new]
             if hasattr(value, "__get__"):
                 value = value.__get__(instance, cls)
@@ -140,7 +140,7 @@ def _defining_class(cls: type, *names: str) -> type:
 
 
 def _apply_changes(module: ModuleType, lines: dict[str, str]) -> None:
-    """Add the old members, keywords and signatures to a module's classes and functions."""
+    """Add backward-compatible member names, keyword arguments and signatures to a module's classes and functions."""
     members: dict[str, dict[str, str]] = {}
     keywords: dict[str, dict[str, str]] = {}
     for entry, new in lines.items():
@@ -210,7 +210,7 @@ def _link_overrides(cls: type[object], renames: dict[str, str]) -> None:
         defined = vars(_defining_class(cls, old, new))
         if old in defined and not isinstance(defined[old], _Alias):
             if new in defined:
-                # Python hides most DeprecationWarnings, and an override must not be ignored silently.
+                # Use RuntimeWarning, because Python hides most DeprecationWarnings and this override has no effect.
                 _warn(f"{cls.__name__} defines both {old} and its new name {new}: only {new} is used", RuntimeWarning)
                 continue
             _warn(f"{cls.__name__} overrides {old}, which was renamed to {new}")
@@ -222,7 +222,10 @@ def _link_overrides(cls: type[object], renames: dict[str, str]) -> None:
 
 
 def _with_old_keywords(function: _Function, name: str, renames: dict[str, str]) -> _Function:
-    """Wrap a function to accept old keywords. An old keyword wins, because `dataclasses.replace` passes both."""
+    """Wrap a function so that it also accepts the old names of its keyword arguments.
+
+    If a call has both names, the old one takes precedence, because `dataclasses.replace` always passes the new one.
+    """
 
     @wraps(function)
     def call(*arguments: Any, **keywords: Any) -> Any:
@@ -236,9 +239,9 @@ def _with_old_keywords(function: _Function, name: str, renames: dict[str, str]) 
 
 
 def _with_adapter(function: _Function, name: str, adapter_path: str) -> _Function:
-    """Wrap a function so that an adapter handles each call that fits the adapter's signature.
+    """Wrap a function so that calls with its old signature go through an adapter.
 
-    The adapter takes the current function, followed by the parameters of the earlier release.
+    The adapter's parameters are the current function, followed by the parameters of the old signature.
     """
 
     @wraps(function)
@@ -272,7 +275,7 @@ def _warn(message: str, category: type[Warning] = DeprecationWarning) -> None:
         module = frame.f_globals.get("__name__", "")
         if module != __name__ and module.partition(".")[0] not in ("abc", "dataclasses", "importlib"):
             break
-        # `warnings` does not count the frames of importlib's bootstrap.
+        # Do not count importlib's bootstrap frames, because `warnings.warn` skips them when it applies `stacklevel`.
         level += "importlib._bootstrap" not in frame.f_code.co_filename
         frame = frame.f_back
     warnings.warn(message, category, stacklevel=level)

@@ -21,7 +21,7 @@ class Clock:
 
     async def sleep_async(self, seconds: float) -> None:
         """Suspend the calling task."""
-        import asyncio  # Steps do not use asyncio, and importing it would slow their startup.
+        import asyncio  # Import on demand, because the steps do not use asyncio and it would slow their startup.
 
         await asyncio.sleep(seconds)
 

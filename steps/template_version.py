@@ -19,7 +19,7 @@ _RELEASE = re.compile(r"(\d+)\.(\d+)\.(\d+)")
 
 
 def check_template_version() -> None:
-    """Compare the template's version with this program's. An older template is compatible, and is only logged.
+    """Check that the template is not newer than this program. An older template is accepted with a log message.
 
     Raises:
         BadParameters: The template is newer than this program, or its version is malformed.

@@ -14,7 +14,7 @@ USER = "tiphys_binlogs"
 def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
     """Return the account's credentials. The password is derived from the administrator's, so it needs no Secret."""
     digest = hmac.digest(administrator.password.encode(), f"{USER} {cluster_uid}".encode(), "sha256")
-    # The prefix satisfies validate_password's character classes.
+    # The prefix "Aa1-" supplies the character classes that `validate_password` requires.
     return Credentials(USER, f"Aa1-{digest.hex()}", administrator.trust)
 
 

@@ -31,13 +31,22 @@ from steps.s3.bucket import ObjectExists
 from steps.s3.inventory import abort_upload, list_uploads
 
 FLUSH_SHARE, MONITOR_SHARE = 0.4, 0.2
-"""Flush and monitoring intervals, as fractions of the maximum lag. Detecting a lagging member takes two checks."""
+"""Intervals between flushes to S3 and between member checks, as fractions of the maximum archive lag.
+
+The check interval is shorter because it takes two checks to detect a lagging member.
+"""
 CATCH_UP_SHARE = 0.1
-"""Flush interval after switching members, as a fraction of the maximum lag. The switch uses up much of that lag."""
+"""Flush interval while catching up after a member switch, as a fraction of the maximum archive lag.
+
+The interval is short because the switch itself has already delayed archiving.
+"""
 AVOID_SECONDS = 600.0
 """How long a member that disconnected or lagged is ranked below all other members, including the primary."""
 GAP_SECONDS = 180.0
-"""How long to wait for an unavailable server, such as a restarting pod, that may still have purged transactions."""
+"""How long to wait for an unavailable server before recording a gap in the archive.
+
+A restarting pod, for example, may still have the transactions that the ONLINE members have purged.
+"""
 RETRY_SECONDS = 0.5
 
 
@@ -115,7 +124,7 @@ class Archiver:
             log("archiving-interrupted", source=self._source, reason=problem)
         self._logged_problems.append(problem)
         self._problem, self._uploads_checked = problem, False
-        with suppress(StepError):  # If S3 is unavailable, the stale status reveals the problem.
+        with suppress(StepError):  # If the status cannot be saved to S3, readers still notice that it is out of date.
             self._save_status()
 
     def _resume(self, stream: BinlogStream) -> None:
@@ -133,7 +142,8 @@ class Archiver:
 
     def _choose(self) -> tuple[MemberLog, MemberLog | None]:
         """Return the member to follow and the primary to compare it with. Record purged transactions as a gap."""
-        all_online = self._monitor.whole  # Read this first, because the monitor may refresh during the check.
+        # Read this flag before checking the member, because the monitor thread may change it in the meantime.
+        all_online = self._monitor.whole
         if (member := self._best_member()) is None:
             raise Temporary(self._monitor.problem)
         try:
@@ -152,7 +162,8 @@ class Archiver:
             piece = Piece(
                 number=self._last.number + 1,
                 known=self._last.known | lost,
-                newest=gap.after + timedelta.resolution,  # The earliest possible time of the lost commits.
+                # The lost transactions cannot have been committed before this time.
+                newest=gap.after + timedelta.resolution,
                 gaps=(*self._last.gaps, gap),
             )
             self._archive.append(piece)
@@ -187,8 +198,8 @@ class Archiver:
                         caught_up = self._last.known.contains(member.executed)
                         share = FLUSH_SHARE if caught_up else CATCH_UP_SHARE
                         flush_at = time.monotonic() + self._max_lag * share
-                        # Heartbeats do not indicate progress, because the server also sends them before a corrupt
-                        # event.
+                        # Treat the stream as resumed only after a piece was stored or the archive has caught up.
+                        # Heartbeats do not prove progress, because the server also sends them before a corrupt event.
                         if self._last.number > begun_at or caught_up:
                             self._resume(stream)
                         self._save_status()
@@ -202,19 +213,20 @@ class Archiver:
             self._guard.avoid(member, self._monitor.online, error)
             raise
         except StepError as error:
-            if stream is None or isinstance(error, (SourceLost, CorruptBinlog)):  # Other errors come from S3.
+            # Blame the member only for connection and stream errors. All other errors come from S3.
+            if stream is None or isinstance(error, (SourceLost, CorruptBinlog)):
                 self._failed[member.pod] = time.monotonic()
             self._timeouts += isinstance(error, SourceSilent)
             raise
         finally:
-            self._flush()  # This member may have had the only copy of the buffered transactions.
+            self._flush()  # Store the buffered transactions even after an error, because this may be their only copy.
 
     def _should_switch(self, pod: str) -> bool:
         """Return whether to switch members. A switch is costly because the new member must search its log files."""
         best = self._best_member()
         followed = next((member for member in self._monitor.online if member.pod == pod), None)
         if best is None:
-            return False  # A server that rejects new connections may still commit, and the current stream still works.
+            return False  # Keep the current stream, which can still work while the servers reject new connections.
         if followed is None:
             return True
         return best.pod != pod and (followed.primary or pod in self._monitor.lagging)
@@ -222,11 +234,12 @@ class Archiver:
     def _handle_item(self, item: Transaction | Event, stream: BinlogStream, member: MemberLog) -> None:
         if isinstance(item, Event):
             if item.type == ROTATE:
-                self._flush()  # Each log file has its own format and logical clock, so start a new piece.
+                # Start a new piece, because each binlog file has its own format description and logical clock.
+                self._flush()
                 name = item.data[HEADER.size + 8 : len(item.data) - stream.reader.checksum_bytes]
                 self._source = f"{member.pod}/{name.decode(errors='replace')}"
         elif item.size <= CHUNK_BYTES:
-            # Read the whole transaction before adding it, so that a disconnect loses no other transaction.
+            # Read the whole transaction first, so that a disconnect cannot leave a partial one in the buffer.
             self._add(item, list(item.events), stream)
         else:
             self._flush()

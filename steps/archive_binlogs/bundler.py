@@ -15,7 +15,7 @@ from steps.s3.bucket import Bucket
 
 ROUND_SECONDS = 60.0
 BUNDLES_PER_ROUND = 10
-"""Limits the CPU time that the archiver spends on bundling a long binlog history that has no bundles yet."""
+"""Maximum number of bundles to write per round. This limits CPU use while a large backlog is bundled."""
 
 
 class Bundler:
@@ -64,4 +64,5 @@ def bundling(bucket: Bucket, namespace: str, cluster: str) -> Iterator[None]:
         yield
     finally:
         ended.set()
-        thread.join(timeout=5)  # Each bundle is written in one request, so it is safe to exit at any time.
+        # The thread need not finish, because each bundle is written atomically in a single request.
+        thread.join(timeout=5)

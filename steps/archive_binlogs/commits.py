@@ -31,7 +31,9 @@ def comparable_time(transaction: Transaction) -> datetime | None:
 
 
 def read_commits(member: MemberLog, credentials: Credentials, gtids: GtidSet) -> dict[Gtid, datetime]:
-    """Return the comparable commit times of the transactions in `gtids` that a member's binary log contains.
+    """Read the original commit times of `gtids` from a member's binary log.
+
+    Transactions are omitted if they are not in the log, or if their commit time can differ between members.
 
     Raises:
         StepError: The member does not send its binary log.

@@ -26,9 +26,9 @@ class MemberUnchecked(Temporary):
 
 
 class ForkGuard:
-    """Checks a binlog history against its group before each connection.
+    """Checks that the group has not diverged from the archive, before the archiver connects to a member.
 
-    GTIDs can be reused only after a membership change, so a check remains valid until the view changes.
+    GTIDs can be reused only after a membership change, so a result stays valid until the group view changes.
 
     Attributes:
         view: The `group_view` at the last successful check.
@@ -83,9 +83,9 @@ class ForkGuard:
         return current, None if current.primary else primary
 
     def _mark_foreign_backups(self, primary: MemberLog, last: Piece) -> None:
-        """Mark backups as foreign if they contain transactions that the group lost before they were archived.
+        """Add backups to `foreign_backups` if they contain transactions that the group lost before archiving them.
 
-        The archive itself is intact in that case, but it is about to receive different transactions under those GTIDs.
+        The group will reuse the GTIDs of the lost transactions, so the archive must never be replayed on such a backup.
         """
         bucket = self._archive.bucket
         history = read_archive(bucket, self._archive.prefix).history

@@ -44,9 +44,10 @@ def open_history(
     restored: str = "",
     credentials: Credentials | None = None,
 ) -> Archive:
-    """Return the archive of a cluster's current binlog history, starting a new one if there is none or a fork ended it.
+    """Return the archive of a cluster's current binlog history.
 
-    A new history starts at the newest backup that the members' binary logs still cover, or else at the current time.
+    A new history is started if the cluster has none, or if a fork has ended the last one. It begins at the newest
+    backup that the members' binary logs still cover, or at the current time if there is no such backup.
 
     Args:
         history: The result of `history_of`.
@@ -77,14 +78,15 @@ def open_history(
     known, newest = (gtids_of(start), start.begin) if start else (member.executed, member.time)
     if history.begun_by:
         history = replace(history, created=max(history.created, newest.replace(microsecond=0)))
-    # The archiver checks backups that are ahead of the archive. Check the other skipped backups here.
+    # A skipped backup with the GTID set `known` may contain different transactions, so compare it with the primary.
+    # Backups that are ahead of the archive are compared later, by the archiver.
     passed = [backup for backup in takewhile(lambda backup: backup is not start, own) if gtids_of(backup) == known]
     if credentials and member.primary:
         foreign = (backup.name for backup in passed if compare_backup(member, credentials, backup).difference)
         history = replace(history, foreign_backups=tuple(foreign))
     last_commit = latest_commit(member, credentials, known) if credentials and member.executed.contains(known) else None
     archive = Archive(bucket.own, history)
-    with suppress(ObjectExists):  # An earlier attempt or another archiver already wrote it.
+    with suppress(ObjectExists):  # An earlier attempt or another archiver may already have written the first piece.
         archive.append(Piece(number=0, known=known, newest=newest, last_commit=last_commit))
     archive.save_history()
     log("history-begun", history=history.name, parent=history.parent, after=str(known))
@@ -106,9 +108,10 @@ def end_history(archive: Archive, reason: str, logs: Sequence[MemberLog], creden
 
 
 def _times_after_fork(extent: Extent, logs: Sequence[MemberLog], credentials: Credentials) -> Iterator[datetime]:
-    """Yield times after the fork that the archiver's status still reports as fully archived.
+    """Yield upper bounds for the time of a fork that the archiver's status does not reflect.
 
-    Archivers without fork detection kept advancing the status, which would make backups after the fork look valid.
+    Older archivers did not detect forks and kept updating the status. If that status were trusted, backups taken after
+    the fork would look valid.
     """
     last, history = extent.last, extent.archive.history
     primary = next((member for member in logs if member.primary), None)
@@ -126,7 +129,11 @@ def _is_same_lineage(archive: Archive, history: History) -> bool:
 
 
 def _successor(ended: History, fork: Fork, administrator: str) -> History:
-    """Return the binlog history that follows a fork, starting as early as possible. Its ID is deterministic."""
+    """Return the binlog history that follows a fork.
+
+    The new history starts at the earliest time at which the fork can have occurred. Its ID is derived from the old
+    history and the fork, so a retry produces the same ID.
+    """
     digest = hashlib.sha256(ended.id.encode()).hexdigest()
     return History(
         namespace=ended.namespace,

@@ -23,9 +23,12 @@ from steps.mysql.connection import Credentials
 from steps.mysql.gtid import GtidSet
 
 CONFIRM_SECONDS = 2.0
-"""How long a primary must lack transactions before they count as lost. A secondary can commit slightly earlier."""
+"""How long to wait before concluding that the primary has lost transactions.
+
+The wait is needed because a secondary can commit a transaction slightly before the primary does.
+"""
 CLOCK_SKEW = timedelta(seconds=1)
-"""Tolerance for comparing times from different clocks. Restarting a group takes longer than this."""
+"""Tolerated difference between the servers' clocks. It is less than the time that a group needs to restart."""
 
 
 class HistoryForked(StepError):
@@ -46,7 +49,7 @@ class Comparison:
 
     @property
     def matches(self) -> bool:
-        """Whether the member has all transactions, with no evidence of divergence."""
+        """Whether the member has all the expected transactions and shows no evidence of divergence."""
         return not (self.difference or self.pending)
 
 
@@ -114,9 +117,10 @@ def compare_backup(primary: MemberLog, credentials: Credentials, backup: Backup)
 
 
 def snapshot_deadline(backup: Backup) -> datetime:
-    """Return a time before which all transactions of a backup were committed.
+    """Return an upper bound for the commit times of the transactions in a backup.
 
-    A manifest records whole seconds, and a dump by the operator may have waited for its locks after its start time.
+    One second is added because manifests record whole seconds. For a backup made by the operator, the end time is used,
+    because the dump may have waited for locks before it took its snapshot.
     """
     return (backup.begin if backup.method == "tiphys" else backup.end) + timedelta(seconds=1)
 
@@ -137,7 +141,7 @@ def _different_commit(member: MemberLog, credentials: Credentials, last: Piece) 
     if last.last_commit and not last.file and member.executed.contains(last.known):
         return "" if committed == last.last_commit else _describe(member, last.known, committed, last.last_commit)
     newest = max([last.newest, last.last_commit or last.newest, *(gap.found for gap in last.gaps)])
-    # The first binlog piece may take its timestamp from a backup, which records only whole seconds.
+    # Allow one extra second, because the first piece may have a backup's timestamp, which is in whole seconds.
     tolerance = timedelta(seconds=1) + CLOCK_SKEW
     return _describe(member, last.known, committed, newest) if committed > newest + tolerance else ""
 
@@ -150,7 +154,7 @@ def _describe(member: MemberLog, gtids: GtidSet, found: datetime, archived: date
 
 
 def _compare_gtids(member: MemberLog, credentials: Credentials, gtids: GtidSet) -> Comparison:
-    """Distinguish a member that has yet to apply some transactions from a primary that has lost them."""
+    """Check that a member has `gtids`, and distinguish replication lag from a primary that has lost transactions."""
     if member.executed.contains(gtids):
         return Comparison()
     pending = Comparison(pending=f"{member.pod} has not applied {gtids - member.executed} yet")

@@ -75,12 +75,13 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
                 read_timeout=TIMEOUT_SECONDS,
             ) as connection:
                 view = query_view(connection)
-                # Read before gtid_executed, so that a concurrent commit appears in one of the two results.
+                # Read `gtid_owned` before `gtid_executed`, so that a concurrent commit appears in at least one of them.
                 view_id, queued, owned = next(iter(query(connection, _PROGRESS_SQL)), ("", 0, ""))
                 microseconds, executed, purged, group, encrypted, server_id = query(connection, _LOG_SQL)[0]
         except Temporary:
             return None
-        except StepError as error:  # A new server does not have the account or the group yet.
+        except StepError as error:
+            # A newly created server may not have the archiver's account or the group configuration yet.
             refusals.append(error)
             return None
         online = view.has_quorum and any(
@@ -99,7 +100,8 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
             server_id=int(server_id),
             view=str(view_id),
             queued=int(queued or 0),
-            owned=GtidSet.parse(re.sub(r"#\d+", "", owned or "")),  # Each GTID is followed by #THREAD.
+            # Strip the thread ID (#N) that follows each GTID in `gtid_owned`.
+            owned=GtidSet.parse(re.sub(r"#\d+", "", owned or "")),
         )
 
     refusals: list[StepError] = []
@@ -121,6 +123,6 @@ def choose_member(logs: Sequence[MemberLog], known: GtidSet, failed: Mapping[str
     Args:
         logs: The binary log state of the ONLINE members. There must be at least one.
         known: The transactions that the archive already accounts for.
-        failed: The time at which each pod last disconnected or lagged. These pods are tried last, in rotation.
+        failed: The time at which each pod last disconnected or lagged. These pods are tried last, oldest failure first.
     """
     return min(logs, key=lambda log: (len(log.purged - known), failed.get(log.pod, 0.0), log.primary, log.pod))

@@ -31,7 +31,7 @@ class Monitor:
 
     Attributes:
         online: The members that can be followed.
-        whole: Whether all servers are in `online`.
+        whole: Whether `online` contains every server of the cluster.
         lagging: Pods that lack transactions that the primary had at the previous refresh.
         problem: The reason why no member can be followed.
         needs_setup: Whether the servers reject the account or now belong to another group.
@@ -69,9 +69,9 @@ class Monitor:
             self.refresh()
 
     def covered(self, known: GtidSet, view: str | None = None) -> list[datetime]:
-        """Return the times of recent checkpoints whose committed transactions are all in `known`.
+        """Return the times of the recent checkpoints at which the group had committed only transactions in `known`.
 
-        If `view` is given, only times in that `group_view` count. In another view, the GTIDs may have been reused.
+        If `view` is given, checkpoints from other group views are ignored, because their GTIDs may have been reused.
         """
         checkpoints = [checkpoint for seen, checkpoint in self._checkpoints.copy() if view in (None, seen)]
         return [time for time, executed in checkpoints if known.contains(executed)]

@@ -72,7 +72,7 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
                     log("archiving-interrupted", reason=problem)
             if not watch.reason_to_end():
                 time.sleep(SETUP_RETRY_SECONDS)
-    # An evicted pod is retried immediately. Waiting for the next scheduled run would take up to a minute.
+    # After SIGTERM, fail so that Argo retries at once. The next scheduled run could be up to a minute away.
     if terminated():
         raise Temporary(
             f"The archiver was stopped after {transactions} transactions. The next archiver will resume from there."
@@ -98,7 +98,7 @@ class _ClusterWatch:
             elif not may_be_on(self._kube, current, BINLOGS_LABEL):
                 self._reason = f"{name} has opted out"
             else:
-                # Include pods that are being replaced. Their volumes may have transactions that the others purged.
+                # Include pods that are being replaced. Their volumes may have transactions that other members purged.
                 expected = (f"{name}-{number}" for number in range(current["spec"].get("instances", 1)))
                 self._addresses = dict.fromkeys(expected, "") | addresses
         return self._addresses

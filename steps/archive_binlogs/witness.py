@@ -1,8 +1,8 @@
 """Compares a secondary's transactions with the primary's binary log before they are archived.
 
-Reading everything twice would load the primary, which following a secondary is meant to avoid. A secondary can acquire
-different transactions only while it is outside the group or joining it. The comparison is therefore limited to the
-transactions that it had before the archiver connected, and to those that originate on the secondary itself.
+Comparing every transaction would put too much load on the primary. A secondary can diverge only while it is outside the
+group or joining it, so only two kinds of transactions are compared: those that the secondary had before the archiver
+connected, and those that originate on the secondary.
 """
 
 from __future__ import annotations
@@ -31,9 +31,10 @@ class MemberDiffers(Temporary):
 
 
 class Witness:
-    """Verifies the transactions streamed from a secondary against the primary, for a single connection.
+    """Verifies the transactions of one connection to a secondary against the primary's binary log.
 
-    If the primary cannot send the transactions, they pass unchecked, because the secondary may have the only copy.
+    If the primary cannot send its binary log, the transactions are accepted unchecked, because the secondary may have
+    the only copy of them.
     """
 
     def __init__(self, member: MemberLog, primary: MemberLog | None, credentials: Credentials, known: GtidSet) -> None:
@@ -96,7 +97,8 @@ class Witness:
         while gtid not in self._times:
             if isinstance(item := next(self._items), Transaction):
                 self._times[item.gtid] = comparable_time(item)
-            elif time.monotonic() > deadline:  # Heartbeats also arrive while the server searches its files.
+            elif time.monotonic() > deadline:
+                # Heartbeats do not prove that the primary lacks the transaction, because it may still be searching.
                 logs = [
                     member for member in read_logs({primary.pod: primary.address}, self._credentials) if member.online
                 ]

@@ -31,7 +31,10 @@ from steps.s3.retry import ObjectArchived
 
 HISTORY, STATUS, START = "history.json", "status.json", "start.json"
 CONTINUED = f"{HISTORY}.continued"
-"""Marks a binlog history that is stored both with and without the bucket's prefix. Listing `HISTORY` finds it too."""
+"""Name of the marker object for a binlog history that was started outside the bucket's key prefix.
+
+The name begins with `HISTORY`, so that a single listing finds both objects.
+"""
 _PIECES_PER_FOLDER = 1000
 _RECENT_PIECES = 100
 _TIME_LENGTH = len("YYYYMMDD-HHMMSS")
@@ -85,10 +88,10 @@ class Archive:
         self.bucket.holder(self.prefix + HISTORY).put(self.prefix + START, content)
 
     def continue_under_prefix(self) -> None:
-        """Prepare a binlog history that was stored without the bucket's prefix, so that new pieces go under the prefix.
+        """Prepare a binlog history that is stored outside the bucket's key prefix to continue under that prefix.
 
-        The last piece and history.json are copied. If the unprefixed pieces later become inaccessible, the remainder is
-        therefore a valid history, like one that was pruned.
+        The last piece and `history.json` are copied to the prefix. If the older pieces later become inaccessible, the
+        objects under the prefix still form a valid history.
         """
         bucket = self.bucket
         if bucket.unprefixed is None or self.prefix + HISTORY in bucket.own.keys(self.prefix + HISTORY):
@@ -122,18 +125,20 @@ class Archive:
         return map_ahead(self.piece, numbers)
 
     def extent(self) -> Extent:
-        """Return the current extent of the binlog history, using only a few requests regardless of its length.
+        """Return the range of pieces and times that the binlog history covers. This takes only a few S3 requests.
 
         Unreadable manifests at the start are skipped, so that they affect only the backups that need them.
         """
-        status = self.status()  # Read the status first, so that the pieces cover everything that it reports.
+        # Read the status before the pieces, so that it never reports more than the pieces contain.
+        status = self.status()
         while True:
             start = self.start().piece
             try:
                 last = self.piece(self.last_number(max(start, status.piece if status else 0)))
                 first, damage = self.first_readable(start, last.number)
             except DamagedArchive as error:
-                if self.start().piece == start:  # If the start has moved, the piece was just pruned, so retry.
+                # If pruning has moved the start in the meantime, the archive is not damaged, and the loop retries.
+                if self.start().piece == start:
                     raise DamagedArchive(
                         f"{error} To start a new archive, move {self.prefix} to another location."
                     ) from error
@@ -142,7 +147,7 @@ class Archive:
                     return Extent(self, first, last, status, damage)
 
     def start(self) -> Start:
-        """Return the pruning position, or the start of the binlog history if the position is missing or damaged."""
+        """Return the position up to which pieces are pruned. If `start.json` is missing or damaged, assume none are."""
         with suppress(ObjectNotFound, DamagedArchive):
             return _read(
                 self.bucket,
@@ -152,7 +157,7 @@ class Archive:
         return Start()
 
     def status(self) -> Status | None:
-        """Return the archiver's status, or None if it is missing or damaged. The archiver then replaces it."""
+        """Return the archiver's status, or None if the status object is missing or damaged."""
         with suppress(ObjectNotFound, DamagedArchive):
             return _read(self.bucket, self.prefix + STATUS, Status.parse)
         return None
@@ -169,7 +174,9 @@ class Archive:
         return max([at_least, *(piece_number(entry.key) for entry in page if is_piece_key(entry.key))])
 
     def first_readable(self, start: int, last: int) -> tuple[Piece, str]:
-        """Return the first readable manifest at or after `start`, and the error for a skipped manifest, if any.
+        """Return the first readable manifest at or after `start`.
+
+        The second value is an error message if an unreadable manifest was skipped, and is otherwise empty.
 
         Raises:
             DamagedArchive: No manifest up to `last` can be read.
@@ -197,7 +204,7 @@ class Archive:
 
 @dataclass(frozen=True)
 class Extent:
-    """A snapshot of a binlog history's extent. If pieces before `first` are unreadable, `damage` says why."""
+    """The range of pieces in a binlog history. If pieces before `first` are unreadable, `damage` has the error."""
 
     archive: Archive
     first: Piece
@@ -243,9 +250,9 @@ def archives_of(bucket: Bucket, namespace: str, cluster: str, damage: list[str] 
         try:
             found.append(read_archive(bucket, f"{prefix}{folder}/"))
         except ObjectNotFound:
-            pass  # The history is being created or deleted.
+            pass  # Skip a history that is being created or deleted.
         except DamagedArchive as error:
-            # A folder's name begins with the time of its creation.
+            # Tolerate the damage only if a newer history exists. Folder names begin with the creation time.
             if not any(newer.history.id[:_TIME_LENGTH] > folder[:_TIME_LENGTH] for newer in found):
                 raise
             if damage is not None:
@@ -260,8 +267,8 @@ def read_archive(bucket: Bucket, prefix: str) -> Archive:
         ObjectNotFound: The history is being created or deleted.
         DamagedArchive: Its history.json cannot be read.
     """
-    # A binlog history that began under the bucket's prefix must be read only from there.
-    # An unprefixed history of the same cluster would have the same name and piece numbers.
+    # If a binlog history was started under the bucket's key prefix, read it only from there.
+    # A different history outside the prefix could have the same name and piece numbers.
     if bucket.unprefixed is not None and list(bucket.own.keys(prefix + HISTORY)) == [prefix + HISTORY]:
         bucket = bucket.own
     return Archive(bucket, _read(bucket, prefix + HISTORY, History.parse))

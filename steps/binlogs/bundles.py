@@ -24,7 +24,10 @@ from steps.s3.retry import ObjectNotFound, ObjectUnreadable
 BUNDLES = "bundles"
 BUNDLE_PIECES = 100
 BUNDLED_BYTES = 16 << 10
-"""Larger files are not copied, because applying their transactions takes longer than requesting them."""
+"""Maximum size of a file that is copied into a bundle.
+
+Bundling larger files would gain little, because applying them takes longer than downloading them.
+"""
 _WRITER_THREADS = 4
 _BUNDLE_KEY = re.compile(r".*/\d{7}/\d00\.json\.zst")
 
@@ -75,7 +78,7 @@ def read_bundle(archive: Archive, start: int) -> dict[int, Fetched]:
     """Return the binlog pieces in a bundle by number. The result is empty if the bundle is missing or unreadable."""
     key = bundle_key(archive, start)
     with suppress(ObjectNotFound, ObjectUnreadable, DamagedArchive, zstandard.ZstdError):
-        # Use a stream, because decompress() would allocate whatever size a damaged header specifies.
+        # Decompress as a stream, because `decompress()` would allocate whatever size a damaged header specifies.
         stream = zstandard.ZstdDecompressor().decompressobj()
         content = stream.decompress(archive.bucket.get(key))
         if stream.eof:

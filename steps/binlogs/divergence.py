@@ -1,4 +1,4 @@
-"""Detects divergence between the ONLINE members of a group. Equal GTID sets do not prove equal transactions."""
+"""Detects divergence between the ONLINE members of a group. The same GTID can hide different transactions."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class _State:
 
 
 def compare_members(topology: Topology, credentials: Credentials) -> MemberComparison:
-    """Compare the members' latest common transactions and any test rows kept as evidence. This is read-only."""
+    """Compare the members' latest common transactions, and any rows that drills left behind. This is read-only."""
     if topology.expected == 1 and len(topology.members) <= 1:
         return MemberComparison()
     online = [member for member in topology.members if member.state == "ONLINE" and member.address]
@@ -102,11 +102,14 @@ def compare(
     skipped: Mapping[str, str],
     group: str,
 ) -> MemberComparison:
-    """Compare the data read from each pod. `skipped` maps unread pods to reasons, and `group` is the group's UUID."""
+    """Compare the commits and test rows that were read from each pod.
+
+    `skipped` has the reason for each pod that was not read, and `group` is the group's UUID.
+    """
     by_gtid: dict[Gtid, dict[str, Commit]] = defaultdict(dict)
     for pod in sorted(commits):
         for gtid, commit in commits[pod].items():
-            # A DBA accepts an errant transaction by committing an empty transaction under its GTID.
+            # Ignore empty transactions from outside the group, which DBAs inject to resolve errant GTIDs.
             if commit.at is not None and (commit.has_changes or gtid.source.partition(":")[0] == group):
                 by_gtid[gtid][pod] = commit
     shared = {gtid: by_pod for gtid, by_pod in by_gtid.items() if len(by_pod) > 1}
@@ -140,7 +143,10 @@ def _transaction_differences(shared: Mapping[Gtid, Mapping[str, Commit]]) -> lis
 
 
 def _row_differences(evidence: Mapping[str, Evidence]) -> list[str]:
-    """Compare the members that have a run's marker row. It is written last, so they have all of the run's rows."""
+    """Compare each drill run's test rows across members, and describe the differences.
+
+    Only members that have the run's marker row are compared. That row is written last, so they have all other rows.
+    """
     differences = []
     for table, run in sorted({key for kept in evidence.values() for key in kept}):
         by_pod = {pod: kept[table, run] for pod, kept in sorted(evidence.items()) if (table, run) in kept}

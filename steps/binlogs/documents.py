@@ -76,7 +76,8 @@ class Fork:
 class History:
     """A binlog history: a sequence of transactions in which each GTID identifies exactly one transaction.
 
-    A cluster starts a new history when it is created, even under an earlier cluster's name, and after each fork.
+    A new history starts when a cluster is created, even if it reuses an earlier cluster's name. A new history also
+    starts after each fork, which is a point at which the cluster lost transactions or reused their GTIDs.
 
     Attributes:
         id: Distinguishes the history from others with the same cluster name.
@@ -109,7 +110,7 @@ class History:
         return f"{self.namespace}/{self.cluster}/{self.id}"
 
     def is_of_cluster(self, created: datetime | None) -> bool:
-        """Return whether the binlog history belongs to the cluster with this creation time. Names can be reused."""
+        """Return whether the history belongs to the cluster created at this time, not to another of the same name."""
         return (self.cluster_created or self.created) == created
 
     def document(self) -> Document:
@@ -190,11 +191,14 @@ class Piece:
 
     @property
     def before(self) -> GtidSet:
-        """The transactions that precede the binlog piece's file."""
+        """All transactions that were committed before this binlog piece."""
         return self.known - self.gtids
 
     def document(self) -> Document:
-        """Return the JSON document. `name` and `files` match the backup manifest, which is encrypted the same way."""
+        """Return the manifest as a JSON document.
+
+        The keys `name` and `files` are the same as in a backup manifest, so that both can use the same encryption code.
+        """
         return {
             "name": self.file,
             "number": self.number,

@@ -31,7 +31,10 @@ EPOCH = datetime.fromtimestamp(0, UTC)
 
 _BETWEEN_TRANSACTIONS = frozenset({STOP, ROTATE, FORMAT_DESCRIPTION, HEARTBEAT, PREVIOUS_GTIDS, HEARTBEAT_V2})
 _ORIGINAL_TIME_OFFSET = HEADER.size + 49
-"""In a GTID event, the original commit time follows the immediate one, whose highest bit marks it as present."""
+"""Offset of the original commit timestamp in a GTID event.
+
+The field is present only if the highest bit of the preceding immediate commit timestamp is set.
+"""
 _INTACT = 0x2144DF1C
 """The CRC-32 of any byte string that ends with its own CRC-32."""
 
@@ -100,7 +103,7 @@ class BinlogReader:
             if event.type in (GTID, TAGGED_GTID):
                 try:
                     gtid, microseconds, size = (_gtid if event.type == GTID else _tagged_gtid)(event.data)
-                # Damage can reach this point if the log has no checksums.
+                # Without checksums, a damaged event is not noticed until parsing fails.
                 except (struct.error, LookupError, ValueError) as error:
                     raise CorruptBinlog("a GTID event cannot be read") from error
                 events = self._events(event, size - length)
@@ -145,7 +148,8 @@ class BinlogReader:
             remaining -= length
             if remaining < 0:
                 raise CorruptBinlog("a transaction is longer than its GTID event specifies")
-            if event.type == FORMAT_DESCRIPTION:  # A damaged type code could otherwise disable checksums.
+            # Reject the event, because a damaged type code could otherwise turn off checksum verification.
+            if event.type == FORMAT_DESCRIPTION:
                 raise CorruptBinlog("a transaction contains a format description event")
             yield event
             if event.rest:
@@ -246,7 +250,8 @@ def _tagged_gtid(data: bytes) -> tuple[Gtid, int, int]:
 
     def integer() -> int:
         nonlocal at
-        size = (data[at] ^ (data[at] + 1)).bit_length()  # The number of trailing 1 bits, plus one.
+        # The integer's length in bytes is the number of trailing 1 bits in its first byte, plus one.
+        size = (data[at] ^ (data[at] + 1)).bit_length()
         at += size
         return int.from_bytes(data[at - size : at], "little") >> min(size, 8)
 
@@ -263,5 +268,5 @@ def _tagged_gtid(data: bytes) -> tuple[Gtid, int, int]:
             source, at = f"{source}:{data[at : at + length].decode()}".rstrip(":"), at + length
         else:
             fields[field] = integer()
-    number = fields[number_field] >> 1  # The lowest bit is the sign.
+    number = fields[number_field] >> 1  # Drop the sign, which is stored in the lowest bit.
     return Gtid(source, number), fields.get(original_field) or fields[immediate_field], fields[length_field]

@@ -24,14 +24,14 @@ from steps.dumps.server_schema import Selection
 from steps.mysql.gtid import Gtid, GtidSet
 
 AHEAD_BYTES = 256 << 20
-"""Limit for data that is sent but not yet applied. The server stores it in relay logs on its data volume."""
+"""Maximum bytes sent to the replica but not yet applied. This bounds the relay logs on its data volume."""
 KEEPALIVE_SECONDS = 20.0
-"""Keepalive interval. It is well below replica_net_timeout, after which a replica reconnects."""
+"""Keepalive interval. It is well below `replica_net_timeout`, after which a replica reconnects."""
 _ARTIFICIAL = 0x20
 
 
 class ArchiveFeed:
-    """Supplies a replica with the transactions of a plan that it has not yet executed.
+    """Supplies a replica with the transactions of a recovery plan, skipping those that it has already executed.
 
     Args:
         administrator: The replica's root account, which archived statements must not change.
@@ -39,8 +39,8 @@ class ArchiveFeed:
 
     Attributes:
         applied: The replica's executed GTID set. The caller keeps it up to date.
-        withheld: Statements that were not sent because they change cluster-specific accounts, each with the other
-            users that it names.
+        withheld: Statements that were not sent because they change cluster-specific accounts. Each GTID maps to the
+            other users in the statement.
         ended: Set by the caller to stop the feed.
     """
 
@@ -58,7 +58,7 @@ class ArchiveFeed:
         return self._plan.gtids - self.applied - GtidSet.of(self.withheld.copy())
 
     def __call__(self, known: GtidSet) -> Iterator[Event | None]:
-        """Yield the events for one connection."""
+        """Yield the events to send over one replica connection, skipping the transactions in `known`."""
         wanted, output = self._plan.gtids - known, _OutputLog()
         sent: deque[tuple[GtidSet, int]] = deque()
         with closing(open_pieces(self._plan.archive, self._plan.numbers, wanted, self._keyring)) as pieces:
@@ -111,9 +111,9 @@ class _OutputLog:
         self._source, self._description = "", b""
 
     def continue_from(self, source: str, reader: BinlogReader) -> list[Event]:
-        """Start a new log file wherever the archived member did, because each file has its own logical clock.
+        """Return the events that start a new log file, if the archived transactions come from a different binlog file.
 
-        The replica uses that clock for parallel replication.
+        Each binlog file has its own logical clock, which the replica uses to apply transactions in parallel.
         """
         if (source, reader.format_description) == (self._source, self._description):
             return []
@@ -127,7 +127,7 @@ class _OutputLog:
         return [self._rotate(), self.rewrite(Event(self._description), CHECKSUM_BYTES)] if self._description else []
 
     def rewrite(self, event: Event, checksum_bytes: int = 0) -> Event:
-        """Rewrite `event` as the next event in this log. Pass `checksum_bytes` if its type always has a checksum."""
+        """Rewrite `event` as the next event in this log. `checksum_bytes` overrides the log's checksum length."""
         checksum_bytes = checksum_bytes or self._checksum_bytes
         seconds, kind, _, length, _, flags = HEADER.unpack_from(event.data)
         self.size += length

@@ -20,13 +20,14 @@ def changed_users(sql: str) -> list[str]:
 def ignored_tables(exclude: Iterable[str]) -> list[str]:
     """Return the REPLICATE_WILD_IGNORE_TABLE patterns for a backup that was created with `exclude`.
 
-    The mysql schema is not included, because the server would then ignore all accounts and routines. A replay does not
-    use these filters, because the server drops a whole statement if one of its tables matches.
+    The `mysql` schema is not listed, because the server would then ignore all changes to accounts and routines.
+    Point-in-time recovery does not use these filters, because the server ignores a whole statement if just one of its
+    tables matches.
     """
     globs = [f"{schema}.*" for schema in SYSTEM_SCHEMAS if schema != "mysql"]
     for text in exclude:
         globs += [f"{schema}.{table or '*'}" for schema, table in NamePattern(text).readings]
-        # An asterisk can also match the dot, and the server requires a dot in each pattern.
+        # The server requires SCHEMA.TABLE patterns, so add a variant for each `*` that could match the dot.
         globs += [
             f"{text[: star.end()]}.{text[star.start() :]}" for star in re.finditer(r"\*", text) if "`" not in text
         ]

@@ -89,7 +89,9 @@ def check_is_current(
 
 
 def check_unambiguous(archives: Sequence[Archive], backups: Sequence[Backup], named: GtidSet) -> None:
-    """Refuse GTIDs that identify different transactions before and after a fork. The user must then name a backup.
+    """Refuse GTIDs that identify different transactions before and after a fork.
+
+    The user can resolve the ambiguity by specifying a backup.
 
     Raises:
         Refused: Several histories of one group contain the GTIDs.

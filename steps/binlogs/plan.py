@@ -23,10 +23,10 @@ from steps.mysql.gtid import Gtid, GtidSet
 from steps.s3.bucket import Bucket
 
 MAX_EXTRA_REPLAY = timedelta(days=7)
-"""A backup that covers more objects is preferred to the newest backup only if it is at most this much older.
+"""How much older than the newest backup a more complete backup may be and still be preferred.
 
-Without a limit, a cluster whose scheduled backups always exclude something would replay months of binlogs on top of
-its last complete backup.
+Without this limit, a cluster whose scheduled backups always exclude something could have to replay months of binlogs
+on top of its last complete backup.
 """
 
 
@@ -177,7 +177,7 @@ def _most_gtids(backup: Backup) -> GtidSet:
 
 
 def _check_gaps(extent: Extent, backup: Backup, wanted: GtidSet, backups: Sequence[Backup]) -> None:
-    """Refuse to replay across a gap in the binlog archive, or onto a backup taken while the archive was out of date."""
+    """Refuse to replay across a gap in the binlog archive, or on a backup that was created during such a gap."""
     span = span_of(backup, extent)
     unconfirmed = span.gap if span and wanted and not is_confirmed(backup, extent, span.gap) else None
     if gap := next((gap for gap in extent.last.gaps if gap.gtids & wanted), unconfirmed):
@@ -219,7 +219,8 @@ def _check_coverage(extent: Extent, newest: Backup, target: RecoveryTarget) -> N
 
 
 def _commits(archive: Archive, piece: Piece, keyring: Keyring | None) -> Iterator[Commit]:
-    if len(piece.gtids) == 1 and piece.last_commit:  # Avoid reading a file that may be huge.
+    # The manifest fully describes a single transaction, so skip reading the file, which may be huge.
+    if len(piece.gtids) == 1 and piece.last_commit:
         yield Commit(next(iter(piece.gtids)), piece.last_commit)
     elif piece.file:
         with open_piece(archive.bucket, piece, keyring) as reader:
@@ -252,8 +253,8 @@ def _choose_backups(
 ) -> list[Backup]:
     """Return the backups to try, in order of preference.
 
-    Recent backups that cover more objects come first. The newest backup before the target comes last.
-    A backup that failed verification is used only if there is no other.
+    Slightly older backups come first if they cover more objects than the newest backup before the target. That newest
+    backup is the last choice. A backup that failed verification is used only if there is no other.
     """
     allowed = reached - target.skip
     usable = [

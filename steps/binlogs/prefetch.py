@@ -43,7 +43,7 @@ def open_pieces(
                     unwanted = 0
                     with open_piece(archive.bucket, item.piece, keyring, item.content) as reader:
                         yield item.piece, reader
-                # After a long run of unwanted pieces, a new binary search is faster than reading sequentially.
+                # After many consecutive pieces that are not needed, skip ahead with a new binary search.
                 if unwanted == WINDOW or item.piece.known.contains(remaining):
                     remaining -= item.piece.known
                     break
@@ -52,10 +52,10 @@ def open_pieces(
 def fetch_pieces(
     archive: Archive, numbers: range, needs_file: Callable[[Piece], bool]
 ) -> Generator[Fetched | DamagedArchive, None, None]:
-    """Yield the manifest of each binlog piece in order, or the error if it cannot be read.
+    """Yield the manifest of each binlog piece in order, or the error if the manifest cannot be read.
 
-    The file is included if a bundle contains it, or if it is small and `needs_file` returns true. An unreadable file is
-    omitted, so that the error is raised when the file is opened.
+    The piece's file is included if it is in a bundle, or if it is small and `needs_file` returns true. If the file
+    cannot be read, it is omitted, and the caller gets the error when it opens the file.
     """
 
     def complete(item: tuple[int, Fetched | None]) -> Fetched | DamagedArchive:
@@ -81,7 +81,8 @@ def _from_first_wanted(archive: Archive, numbers: range, wanted: GtidSet) -> ran
     """Return `numbers` without the leading binlog pieces that contain none of the `wanted` transactions."""
 
     def reached(number: int) -> bool:
-        for readable in range(number, numbers.start - 1, -1):  # Treat a damaged manifest like its predecessor.
+        # If a manifest is damaged, use the nearest readable manifest before it.
+        for readable in range(number, numbers.start - 1, -1):
             with suppress(DamagedArchive):
                 return bool(archive.piece(readable).known & wanted)
         return False
@@ -90,5 +91,5 @@ def _from_first_wanted(archive: Archive, numbers: range, wanted: GtidSet) -> ran
         return numbers
     first = bisect_left(numbers, True, lo=1, key=reached)
     if first == len(numbers) or archive.piece(numbers[first]).before & wanted:
-        first -= 1  # The previous piece's manifest may be damaged. Reading it reports the error.
+        first -= 1  # The search may have skipped a damaged manifest. Include it, so that the caller gets the error.
     return numbers[first:]

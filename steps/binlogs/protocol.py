@@ -12,15 +12,15 @@ COM_BINLOG_DUMP_GTID = 0x1E
 MAX_PACKET = 0xFFFFFF
 """Maximum packet length. A packet of this length continues in the next packet."""
 SERVER_ID = 4_294_967_001
-"""The server ID that the archive uses as a replica and as a source. The operator's server IDs start at 1000."""
+"""The server ID that Tiphys uses as a replica and as a source. It is far above the IDs that the operator assigns."""
 
 _THROUGH_GTID = 0x04
 _TAGGED = 1 << 56 | 1
-"""Marker bits around the source count of a tagged GTID set. Servers before MySQL 8.3 accept only the plain count."""
+"""Bits that mark an encoded GTID set as tagged. They are set only if needed, because MySQL before 8.3 rejects them."""
 
 
 def dump_request(known: GtidSet) -> bytes:
-    """Return the argument of COM_BINLOG_DUMP_GTID."""
+    """Return the payload of a COM_BINLOG_DUMP_GTID request for all transactions that are not in `known`."""
     tagged = any(":" in source for source in known.parts)
     encoded = struct.pack("<Q", len(known.parts) << 8 | _TAGGED if tagged else len(known.parts))
     for source, intervals in sorted(known.parts.items()):

@@ -28,7 +28,7 @@ from steps.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.mysql.gtid import Gtid, GtidSet
 
 WINDOWS = (5000, 50, 1)
-"""How many recent transactions to read on each attempt. An attempt fails if it transfers over `TRANSFER_BYTES`."""
+"""Numbers of recent transactions to read. The next number is tried if a read exceeds `TRANSFER_BYTES`."""
 TRANSFER_BYTES = 16 << 20
 SEARCH_BYTES = 64 << 20
 """Older files are not searched once the newer files add up to this size."""
@@ -36,14 +36,14 @@ SEARCH_FILES = 100
 READ_SECONDS = 60.0
 
 _INTERVALS = 20
-"""Number of GTID intervals to read per source UUID. In multi-primary mode, each member has its own interval."""
+"""Maximum number of GTID intervals to read per source UUID. In multi-primary mode, each member has its own interval."""
 
 
 @dataclass(frozen=True)
 class Commit:
-    """A transaction as one member logged it.
+    """The details of a transaction that are compared between members.
 
-    The size is not compared, because it depends on the member's role, version and settings.
+    The transaction's size is not included, because it depends on the member's role, version and settings.
 
     Attributes:
         at: Original commit time, which replication preserves, or None if the original server did not record it.
@@ -85,7 +85,7 @@ def latest(gtids: GtidSet, number: int) -> GtidSet:
 
 
 def _in_recent_files(connection: Any, gtids: GtidSet) -> GtidSet:
-    """Return the subset of `gtids` found in the newest binary log files that contain any of them."""
+    """Return the subset of `gtids` that is in recent binary log files. Only a limited number of files is searched."""
     older, size = gtids, 0
     for name, file_size, *_ in query(connection, "SHOW BINARY LOGS")[: -SEARCH_FILES - 1 : -1]:
         if not older or size >= SEARCH_BYTES:

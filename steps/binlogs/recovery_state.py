@@ -16,7 +16,7 @@ _TABLE = f"{SCHEMA}.recovery"
 
 @dataclass(kw_only=True)
 class RecoveryState:
-    """The state of a cluster's last recovery. The cluster's GTID set records which transactions are applied.
+    """The state of a cluster's last recovery. The progress of the replay is not stored, because `gtid_executed` has it.
 
     Attributes:
         backup: Name of the backup that the recovery started from.
@@ -26,7 +26,7 @@ class RecoveryState:
         skipped: The GTID set that is replaced with empty transactions.
         missing: Account changes that were not replayed.
         persisted: The names in `settings` that were persisted before the recovery.
-        source_values: The source's values of variables, which the cluster uses only during the recovery.
+        source_values: Server variables that are set to the source's values for the duration of the recovery.
         disabled: Scheduled events that were disabled on request.
         refused: Transactions that the server rejected and the replay worked around, each with the server's message.
     """

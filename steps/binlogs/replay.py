@@ -98,7 +98,10 @@ def has_channel(connection: Any) -> bool:
 
 
 def remove_channel(connection: Any) -> None:
-    """Remove the channel and its relay logs. MySQL Shell does not let a server with an unknown channel join."""
+    """Remove the replication channel and its relay logs.
+
+    MySQL Shell refuses to add a server to a cluster if the server has an unknown channel.
+    """
     if has_channel(connection):
         query(connection, f"STOP REPLICA {_FOR_CHANNEL}")
         query(connection, f"RESET REPLICA ALL {_FOR_CHANNEL}")
@@ -115,7 +118,8 @@ def _channel(host: str, credentials: Credentials, source: SourceServer) -> Itera
             _start_channel(connection, source)
         yield
     except BaseException:
-        with suppress(StepError), connect() as connection:  # If this fails, the next attempt removes the channel.
+        # Ignore a failed cleanup, because the next attempt removes the channel before it starts.
+        with suppress(StepError), connect() as connection:
             remove_channel(connection)
         raise
     with connect() as connection:
@@ -124,8 +128,8 @@ def _channel(host: str, credentials: Credentials, source: SourceServer) -> Itera
 
 def _start_channel(connection: Any, source: SourceServer) -> None:
     query(connection, "SET SESSION sql_mode = ''")
-    # GTID_ONLY avoids writing the position with each transaction, but requires REQUIRE_ROW_FORMAT.
-    # Group Replication channels use REQUIRE_ROW_FORMAT too.
+    # GTID_ONLY saves writing the replication position for each transaction, but it requires REQUIRE_ROW_FORMAT.
+    # REQUIRE_ROW_FORMAT is safe here, because Group Replication uses it for its own channels too.
     # See dev.mysql.com/doc/refman/8.4/en/replication-privilege-checks-gr.html.
     query(
         connection,

@@ -33,7 +33,7 @@ class Row(NamedTuple):
 
     @property
     def changed(self) -> list[int]:
-        """Positions of the values that the change sets."""
+        """Positions of the columns whose values this row change sets or modifies."""
         before, after = self.before or {}, self.after or {}
         return [at for at, value in after.items() if at not in before or before[at] != value or at in self.diffs]
 
@@ -94,7 +94,7 @@ def read_rows(event: Event, table: TableMap, checksum_bytes: int) -> Iterator[Ro
 
 
 def write_rows(like: Event, table: TableMap, rows: Sequence[Row], checksum_bytes: int) -> Event:
-    """Return a row event with the type, table id and flags of `like`. All rows must have the same columns."""
+    """Encode `rows` as a row event with the type, table ID and flags of `like`. All rows must have the same columns."""
     positions = range(len(table.types))
     documents = [position for position in positions if table.types[position] == JSON]
     parts = [like.data[HEADER.size : _FLAGS.stop], b"\2\0" * (like.type >= _FIRST_V2_EVENT), _packed(len(positions))]

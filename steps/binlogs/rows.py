@@ -27,7 +27,10 @@ _TEMPORAL_BYTES = {17: 4, 18: 5, 19: 3}
 
 
 class Width(NamedTuple):
-    """The encoded size of a value: `fixed` bytes, then a length field of `prefix` bytes followed by that many bytes."""
+    """The encoded size of a value.
+
+    A value has `fixed` bytes. If `prefix` is not 0, it also has a length field of `prefix` bytes and the data itself.
+    """
 
     fixed: int = 0
     prefix: int = 0
@@ -50,7 +53,7 @@ class TableMap(NamedTuple):
 
     @property
     def real_types(self) -> list[int]:
-        """The type codes, with the real codes for ENUM and SET columns, which are logged as strings."""
+        """The columns' type codes. ENUM and SET columns, which the binlog records as STRING, get their own codes."""
         return [
             metadata[0] if code == _STRING and metadata[0] in (_ENUM, _SET) else code
             for code, metadata in zip(self.types, self.metadata, strict=False)
@@ -58,14 +61,14 @@ class TableMap(NamedTuple):
 
 
 class EventBody:
-    """Reads an event from an offset up to its checksum, holding one chunk at a time."""
+    """Reads the body of an event, without its checksum. Only one chunk is kept in memory at a time."""
 
     def __init__(self, event: Event, offset: int, checksum_bytes: int) -> None:
         self._chunk, self._at, self._rest = event.data, offset, iter(event.rest)
         self.remaining: int = HEADER.unpack_from(event.data)[3] - checksum_bytes - offset
 
     def skip(self, size: int) -> None:
-        """Skip `size` bytes. `remaining` becomes negative if fewer are left."""
+        """Skip `size` bytes. If this passes the end of the event, `remaining` becomes negative."""
         self._at += size
         self.remaining -= size
 
@@ -102,14 +105,14 @@ def count_rows(event: Event, table: TableMap, checksum_bytes: int) -> int | None
         _image(table.columns, body.integer(_bitmap_bytes(column_count)))
         for _ in range(2 if ROW_EVENTS[event.type] == "update" else 1)
     ]
-    # With minimal row images, a row that has only default values is empty.
+    # With `binlog_row_image=MINIMAL`, a row that has only default values takes no bytes. Count it as one row.
     if not any(image.null_bytes for image in images):
         return 1
     rows, partial = 0, event.type == PARTIAL_UPDATE
     while body.remaining > 0:
         for is_after_image, image in enumerate(images):
             if partial and is_after_image and body.integer(1):
-                # Skip the bitmap that marks partial JSON updates. Their lengths are encoded like those of values.
+                # Skip the bitmap of partially updated JSON columns. A JSON diff has the same length prefix as a value.
                 body.skip(_bitmap_bytes(table.json_columns))
             for fixed, prefix in _row_layout(image, body.integer(image.null_bytes)):
                 body.skip(fixed)
@@ -120,7 +123,7 @@ def count_rows(event: Event, table: TableMap, checksum_bytes: int) -> int | None
 
 
 class _Image:
-    """The columns of a before or after image. Instances are hashed by identity, which is fast enough for every row."""
+    """The columns of a before or after image. Instances are hashed by identity, for fast per-row cache lookups."""
 
     def __init__(self, columns: tuple[Width, ...], present: int) -> None:
         self.columns = [width for index, width in enumerate(columns) if present >> index & 1]
@@ -178,7 +181,7 @@ def _width(code: int, metadata: Iterator[int]) -> Width:
         return Width(prefix=next(metadata))
     if code in _TEMPORAL_BYTES:
         return Width(_TEMPORAL_BYTES[code] + (next(metadata) + 1) // 2)
-    if code == _TYPED_ARRAY:  # The hidden column of a multi-valued index, which is stored as JSON.
+    if code == _TYPED_ARRAY:  # This is the hidden column of a multi-valued index. Its values are stored as JSON.
         if (element := next(metadata)) == _VARCHAR:
             list(islice(metadata, 3))
         else:
@@ -195,7 +198,7 @@ def _width(code: int, metadata: Iterator[int]) -> Width:
         return Width(sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in (first - second, second)))
     if first in (_ENUM, _SET):
         return Width(second)
-    # For a CHAR column over 255 bytes, `first` also holds the high bits of the length.
+    # A CHAR column longer than 255 bytes stores its high length bits in `first`, and has a 2-byte prefix.
     return Width(prefix=1 if first == _STRING else 2)
 
 

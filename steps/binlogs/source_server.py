@@ -24,11 +24,14 @@ from steps.mysql.connection import Credentials
 from steps.mysql.gtid import GtidSet
 
 PORT = 3307
-"""The port that the NetworkPolicies allow. If it is in use, as with two local restores, any free port is used."""
+"""The preferred listening port, which the NetworkPolicies allow. If it is already in use, any free port is used."""
 LOGIN_SECONDS = 30.0
 
 Feed = Callable[[GtidSet], Iterable[Event | None]]
-"""Returns the events for a replica with the given executed GTID set. A None item flushes the output before a pause."""
+"""A function that takes a replica's executed GTID set and returns the events to send.
+
+A None item makes the server flush its output, because the next event may be delayed.
+"""
 
 _COM_QUIT, _COM_QUERY = 0x01, 0x03
 _CLIENT_SSL = 0x800
@@ -47,7 +50,8 @@ class SourceServer(ThreadingTCPServer):
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
         super().__init__((host, port), _Session)
         self.host, self.port, self.version, self.feed = host, self.server_address[1], version, feed
-        self.credentials = Credentials("archive", secrets.token_hex(16))  # Replicas accept at most 32 characters.
+        # A replica accepts passwords of at most 32 characters.
+        self.credentials = Credentials("archive", secrets.token_hex(16))
         self.uuid, self.tls = uuid.uuid4(), _tls_context()
         self.failure: Exception | None = None
 
@@ -77,7 +81,8 @@ class _Session(BaseRequestHandler):
         self._sequence, self._output = 0, bytearray()
         self.request.settimeout(LOGIN_SECONDS)
         self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        with suppress(OSError):  # The replica reconnects, or its channel status reports the error.
+        # Ignore connection errors. The replica either reconnects or reports the error in its channel status.
+        with suppress(OSError):
             if not self._log_in():
                 return self._send(_error(1045, "Access denied"))
             while (command := self._receive()) and command[0] != _COM_QUIT:
@@ -114,7 +119,7 @@ class _Session(BaseRequestHandler):
             "SERVER_ID": SERVER_ID,
             "SERVER_UUID": self.server.uuid,
             "GTID_MODE": "ON",
-            "BINLOG_CHECKSUM": "NONE",  # This value applies until the first format description event.
+            "BINLOG_CHECKSUM": "NONE",  # The replica uses this setting only until the first format description event.
         }
         for name, value in values.items():
             if name in sql.upper():
@@ -133,7 +138,7 @@ class _Session(BaseRequestHandler):
                     self._send()
         except OSError:
             raise
-        except Exception as error:  # The thread that waits for the replica re-raises this error.
+        except Exception as error:  # Save the error, so that the thread that waits for the replica can raise it.
             self.server.failure = error
 
     def _queue_long(self, event: Event) -> None:

@@ -29,7 +29,10 @@ def gtids_of(backup: Backup) -> GtidSet:
 
 
 def belongs_to(backup: Backup, history: History) -> bool:
-    """Return whether a backup was created within a binlog history and is not limited to selected tables."""
+    """Return whether a backup was taken from the cluster of a binlog history, during that history.
+
+    Backups that are limited to selected tables never belong to a history.
+    """
     just_reset = history.begun_by is not None and not backup.gtid_executed
     return (
         (backup.namespace, backup.cluster) == (history.namespace, history.cluster)
@@ -44,7 +47,7 @@ def belongs_to(backup: Backup, history: History) -> bool:
 def is_confirmed(backup: Backup, extent: Extent, gap: Gap | None = None) -> bool:
     """Return whether a backup was created before the end of the binlog archive, or before `gap` if given.
 
-    A later backup may have been created after a fork, so no transaction may be replayed on it.
+    The cluster may have diverged from the archive after that time, so replaying on a later backup is not safe.
     """
     return backup.begin <= (gap.after if gap else extent.complete_until)
 
@@ -58,7 +61,7 @@ def span_of(backup: Backup, extent: Extent) -> Span | None:
     if not (is_confirmed(backup, extent) or in_backup.contains(extent.last.known)):
         return None
     gap = next((gap for gap in extent.last.gaps if not in_backup.contains(gap.gtids)), None)
-    # A backup records its times in whole seconds. A physical backup's data is that of a time just before its end.
+    # Round up, because backups record whole seconds. A physical backup is consistent as of its end, not its start.
     begin = (backup.end if backup.physical else backup.begin) + timedelta(seconds=1)
     return Span(begin, max(begin, gap.after if gap else extent.complete_until), gap)
 

@@ -23,7 +23,7 @@ SILENCE_SECONDS = 4.0
 IN_TRANSACTION_SECONDS = 60.0
 """Read timeout within a transaction. The server reads a whole event, of up to 1 GB, before it sends it."""
 BATCH_SECONDS = 0.02
-"""Delay before the next read if no data is available. Waking up for each commit would cost more than reading it."""
+"""Delay before the next read if no data is available. Reading commits in batches uses less CPU than one at a time."""
 _DUMP_NON_BLOCK = 0x01
 
 
@@ -46,7 +46,10 @@ class BinlogStream:
         self.reader = BinlogReader(self._read)
 
     def set_patience(self, timeouts: int) -> None:
-        """Double the read timeout for each earlier timeout. A server sends no heartbeats while it reads an event."""
+        """Set the read timeout, doubling it for each of the earlier `timeouts`.
+
+        A server that is reading a very large event sends no heartbeats, so it may need more time.
+        """
         self._socket.settimeout(min(SILENCE_SECONDS * 2 ** min(timeouts, 16), IN_TRANSACTION_SECONDS))
 
     @contextmanager
@@ -71,7 +74,8 @@ class BinlogStream:
         if not self._continued:
             self._left -= 1
             if self._packets.read(1) != b"\0":
-                message = self._packets.read(self._left)[8:]  # Skip the error number and SQLSTATE.
+                # This is an error packet. Its message follows the error number and the SQLSTATE.
+                message = self._packets.read(self._left)[8:]
                 raise SourceLost(message.decode(errors="replace") or "the server ended the stream")
         self._continued = length == MAX_PACKET
 
@@ -108,8 +112,8 @@ def follow(address: str, credentials: Credentials, known: GtidSet, wait: bool = 
     if not wait:
         request = bytes([request[0] | _DUMP_NON_BLOCK]) + request[1:]
     with session(address, SERVER_PORT, credentials, timeout=SILENCE_SECONDS) as connection:
-        # Servers before 8.0.26 read the "master" and "slave" variables.
-        # The checksum setting NONE applies only to the first event.
+        # Set each variable under its old name too, because servers before 8.0.26 use "master" and "slave".
+        # `binlog_checksum=NONE` affects only the first event. Later events keep the checksums of their log file.
         settings = {"binlog_checksum": "'NONE'", "heartbeat_period": HEARTBEAT_NANOSECONDS}
         variables = [f"@{role}_{name}={value}" for name, value in settings.items() for role in ("source", "master")]
         query(connection, f"SET {', '.join(variables)}, @replica_uuid='{uuid.uuid4()}', @slave_uuid=@replica_uuid")

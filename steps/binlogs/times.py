@@ -54,18 +54,18 @@ _ZONE = r"(?P<zone>(?:[ A-Z+-].*?)?)"
 _LAYOUTS = [
     re.compile(_WEEKDAY + layout, re.IGNORECASE)
     for layout in (
-        rf"{_YEAR}[-/](?P<month>\d\d?)[-/]{_DAY}(?:T|,? ){_CLOCK}{_ZONE}",  # ISO 8601, Go, MySQL, systemd
-        rf"{_DAY}[ /-]{_MONTH}[ /-]{_YEAR}(?::|,? ){_CLOCK}{_ZONE}",  # `date -R`, kubectl, access logs
-        rf"{_MONTH} {_DAY},? {_YEAR},? (?:at )?{_CLOCK}{_ZONE}",  # Web browsers
-        rf"{_MONTH} {_DAY} {_CLOCK}{_ZONE} {_YEAR}",  # `date`
-        rf"{_DAY} {_MONTH} {_CLOCK}{_ZONE} {_YEAR}",  # `date` in a British locale
-        rf"{_MONTH} {_DAY} {_CLOCK} {_YEAR}{_ZONE}",  # `git log`
+        rf"{_YEAR}[-/](?P<month>\d\d?)[-/]{_DAY}(?:T|,? ){_CLOCK}{_ZONE}",  # Format of ISO 8601, Go, MySQL and systemd.
+        rf"{_DAY}[ /-]{_MONTH}[ /-]{_YEAR}(?::|,? ){_CLOCK}{_ZONE}",  # Format of `date -R`, kubectl and access logs.
+        rf"{_MONTH} {_DAY},? {_YEAR},? (?:at )?{_CLOCK}{_ZONE}",  # Format of web browsers.
+        rf"{_MONTH} {_DAY} {_CLOCK}{_ZONE} {_YEAR}",  # Format of the `date` command.
+        rf"{_DAY} {_MONTH} {_CLOCK}{_ZONE} {_YEAR}",  # Format of `date` in a British locale.
+        rf"{_MONTH} {_DAY} {_CLOCK} {_YEAR}{_ZONE}",  # Format of `git log`.
     )
 ]
 _OFFSET = re.compile(
     r"(?:UTC|GMT)? ?(?P<sign>[+-])(?P<hours>[01]\d|2[0-3]|\d(?!\d))"
     r"(?::?(?P<minutes>[0-5]\d)(?::?(?P<seconds>[0-5]\d))?)?"
-    r"(?: (?P<label>[A-Z]{3,5}|\w+/\S+)| [+-]\d+| \(.*\))?",  # Go and browsers add the zone's name.
+    r"(?: (?P<label>[A-Z]{3,5}|\w+/\S+)| [+-]\d+| \(.*\))?",  # Go and browsers append the zone's name.
     re.IGNORECASE,
 )
 _GO_MONOTONIC_CLOCK = re.compile(r" m=[+-][\d.]+$")
@@ -91,7 +91,7 @@ def parse_timestamp(text: str) -> datetime:
     for layout in _LAYOUTS:
         if match := layout.fullmatch(text):
             return _with_zone(_local_time(match), match["zone"].strip())
-    try:  # The remaining ISO 8601 forms, such as 20261218T100000Z.
+    try:  # Try the other ISO 8601 forms, such as 20261218T100000Z.
         time = datetime.fromisoformat(re.sub(r" (?=[Z+-])", "", text.upper().replace("UTC", "Z")))
     except ValueError:
         raise InvalidTime(f"is not a recognized time. Use a format such as {_EXAMPLE}.") from None
@@ -149,13 +149,16 @@ def _with_zone(local: datetime, zone: str) -> datetime:
 
 
 def _candidates(local: datetime, zone: str) -> list[datetime]:
-    """Return the one or two instants that a local time can mean in a named or abbreviated zone."""
+    """Return the instants that a local time can mean in a zone that is given by its name or abbreviation.
+
+    There are two instants if the clocks were set back at that time.
+    """
     abbreviation = zone.upper()
     if abbreviation in _UTC_NAMES:
         return [local.replace(tzinfo=UTC)]
     for name, abbreviations in _ZONE_ABBREVIATIONS.items():
         if abbreviation in abbreviations:
-            # Users also write CET in summer, when they mean CEST. A fixed offset would then be wrong by an hour.
+            # Check that the abbreviation applies on that date, because users often write CET when they mean CEST.
             if times := [time for time in _in_named_zone(local, name) if time.tzname() == abbreviation]:
                 return times
             raise InvalidTime(f"uses {abbreviation}, which is not in effect in {name} at that time. {_ZONE_ADVICE}")
@@ -177,7 +180,8 @@ def _in_named_zone(local: datetime, name: str) -> list[datetime]:
     first, second = (
         local.replace(tzinfo=timezone(time.utcoffset() or timedelta(), time.tzname() or key)) for time in folds
     )
-    if first > second:  # For a local time that a clock change skips, the two folds are in reverse order (PEP 495).
+    # The folds are in reverse order if the local time does not exist because of a clock change (PEP 495).
+    if first > second:
         return []
     return [first] if first == second else [first, second]
 
@@ -186,7 +190,7 @@ def _missing_zone(local: datetime) -> InvalidTime:
     written = local.isoformat()
     try:
         here = local.astimezone()
-    except (ValueError, OverflowError):  # The year is at the limit of datetime's range.
+    except (ValueError, OverflowError):  # The conversion fails for years at the limits of `datetime`.
         here = local.replace(tzinfo=UTC)
     suggestion = here.isoformat() if here.utcoffset() else f"{written}+HH:MM"
     return InvalidTime(f"has no time zone. Use {written}Z for UTC, or {suggestion} for your local time.")

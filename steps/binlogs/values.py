@@ -25,12 +25,12 @@ def parse_gtids(name: str, text: str) -> GtidSet:
     """Parse the parameter `name` as a GTID set, or raise BadParameters."""
     try:
         gtids = GtidSet.parse(text)
-        # GtidSet.parse ignores a tag without a number, which would hide a typo such as UUID:1:l2.
+        # Reject a tag without a number. `GtidSet.parse` ignores it, which would hide a typo such as UUID:1:l2.
         if text and (
             not gtids.parts or _TAG_WITHOUT_NUMBER.search(text) or not all(map(_SOURCE.fullmatch, gtids.parts))
         ):
             raise ValueError("a GTID is UUID:NUMBER or UUID:TAG:NUMBER")
-        len(gtids)  # Raises OverflowError if the set is too large.
+        len(gtids)  # Check the size: `len` raises OverflowError if the set is too large.
     except (ValueError, OverflowError) as error:
         raise BadParameters(f"{name}={text} cannot be read: {error}. Copy it from `tiphys binlogs list`.") from None
     return gtids

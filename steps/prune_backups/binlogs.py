@@ -1,12 +1,13 @@
 """Deletes the parts of a cluster's binlog archive that no backup needs. This runs after the backups are pruned.
 
-A recovery from a backup needs all later transactions, so a binlog history is only pruned from its start. A running
-restore is protected by the lease on its backup. Each removal is recorded in one object before anything is deleted, so
-readers never see a partly deleted history, and the next run can finish an interrupted removal.
+A binlog history is stored as numbered pieces, each with a manifest and usually a binlog file. A recovery needs all
+transactions after its backup, so only the oldest pieces are deleted. A running restore is protected by the lease on its
+backup. Each removal is recorded in one object before anything is deleted. Readers therefore never see a partly deleted
+history, and the next run can finish an interrupted removal.
 
-A history is stored as numbered pieces, each with a manifest and usually a binlog file. The cost of pruning depends on
-how much is deleted, not on how much is retained. Pruning therefore does not search for orphaned files, whose archiver
-was killed before it wrote the manifest. Such a file is deleted together with the piece of the same number.
+An archiver that is killed before it writes a manifest leaves an orphaned file. Pruning does not search for such files,
+so that its cost does not grow with the size of the retained archive. An orphaned file is deleted together with the
+piece of the same number.
 """
 
 from __future__ import annotations
@@ -89,7 +90,7 @@ def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[s
         *(backup.name for backup in catalog.backups),
         *(backup.name for backup in catalog.unfinished if not backup.ours),
         *(backup.name for backup in catalog.unfinished if backup.namespace not in ("", namespace)),
-        # Abandoned backups from an unknown namespace are never removed, so they would block binlog pruning forever.
+        # Ignore abandoned backups with no known owner. They are never removed, and would block pruning forever.
         *(
             backup.name
             for backup in catalog.unfinished
@@ -100,7 +101,7 @@ def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[s
     for name in {*unfinished, *catalog.unreadable, *bucket.own.folders(f"{layout.FOLDER}/")} - settled:
         match = BACKUP_NAME.fullmatch(name)
         if match and match["cluster"] == cluster and (name in unfinished or bucket.keys(layout.backup_prefix(name))):
-            with suppress(ValueError):  # Not a valid date, so Tiphys did not create this backup.
+            with suppress(ValueError):  # Ignore a name with an invalid date, because Tiphys did not create it.
                 needs.pending[name] = datetime.strptime(name, f"{cluster}-%Y%m%d-%H%M%S").replace(tzinfo=UTC)
     return needs, catalog.at
 
@@ -144,9 +145,9 @@ class _Pruner:
             self._truncate(search, needed[self._result.reason])
 
     def _truncate(self, search: PieceSearch, needed: int) -> None:
-        """Delete the binlog pieces numbered below `needed` - 1.
+        """Delete the oldest binlog pieces, keeping piece `needed` and the piece before it, as well as all later pieces.
 
-        `needed` is the first piece that must be kept. The newest piece is never deleted, because the archiver needs it.
+        The newest piece is never deleted, because the archiver resumes from it.
         """
         archive, (start, deleted_before) = search.archive, search.start
         kept = search.at_or_before(needed - 1).number

@@ -27,17 +27,16 @@ def objects_of_pieces(archive: Archive, numbers: range) -> Iterator[StoredObject
     A bundle is one object with copies of the manifests and small files of consecutive pieces.
     """
     yield from _objects(archive, "pieces", numbers)
-    # The previous prune run stopped listing at the first file of its last piece, so it may have missed an orphaned file
-    # with the same number. Start one piece earlier to find that file.
+    # Start one piece earlier, because the previous prune run may have missed an orphaned file of its last piece.
     yield from _objects(archive, "files", range(max(numbers.start - 1, 0), numbers.stop))
-    # Start at 0, because the archiver may have written a bundle while its pieces were being deleted.
+    # List bundles from piece 0, because the archiver may have written one while an earlier run deleted its pieces.
     yield from _objects(archive, BUNDLES, range(0, numbers.stop - numbers.stop % BUNDLE_PIECES, BUNDLE_PIECES))
 
 
 def _objects(archive: Archive, kind: str, numbers: range) -> Iterator[StoredObject]:
-    """List the objects of the given binlog pieces, limiting each request to stop before the retained pieces."""
+    """List the objects of the given binlog pieces. Page sizes are chosen so that retained pieces are rarely listed."""
     after, end = archive.key_prefix(kind, numbers.start), archive.key_prefix(kind, numbers.stop)
-    limit = min(len(numbers), 1)  # The first key shows how many pieces are already deleted.
+    limit = min(len(numbers), 1)  # Request a single key first, to find out how many pieces are already deleted.
     while limit and (page := list_page(archive.bucket, f"{archive.prefix}{kind}/", after, limit)):
         matching = [stored for stored in page if stored.key < end and _FOLDERS[kind](stored.key)]
         yield from matching

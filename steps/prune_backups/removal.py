@@ -84,7 +84,7 @@ def _remove_leftover(bucket: Bucket, leftover: UnfinishedBackup) -> bool:
     with bucket.tolerating_denial(layer, "removed"):
         for upload in leftover.uploads:
             abort_upload(layer, upload)
-        # Delete @.json last, because the next run needs the namespace in it to finish an interrupted deletion.
+        # Delete `@.json` last. If the deletion is interrupted, the next run reads the backup's namespace from it.
         instance = backup_prefix(leftover.name) + INSTANCE
         delete_objects(layer, (key for key in leftover.keys if key != instance))
         layer.delete(instance)
@@ -103,9 +103,9 @@ def remove(bucket: Bucket, name: str, *, unprefixed: bool = False) -> bool:
 
 
 def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
-    """Delete a backup from `layer`, which is the part of the bucket under its key prefix or the part outside it.
+    """Delete a backup from `layer`, which is the part of the bucket either inside or outside the key prefix.
 
-    The backup's leases may be in either part, so they are read through `bucket`.
+    Leases are read through `bucket`, because they can be in either part.
     """
     manifest, marker = backup_prefix(name) + MANIFEST, f"{REMOVING}/{name}"
     if _is_being_read(bucket, name):
@@ -113,7 +113,7 @@ def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
     try:
         content = layer.get(manifest)
     except ObjectNotFound:
-        return True  # Another process deleted it.
+        return True  # Another process has already deleted the backup.
     except ObjectUnreadable as error:
         log("removal-skipped", what=f"{name}: {error}")
         return False
@@ -145,9 +145,9 @@ def _is_being_read(bucket: Bucket, name: str) -> bool:
 
 
 def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
-    """Return whether all files of a backup except tiphys.json still exist.
+    """Return whether all files of a backup, except `tiphys.json`, still exist.
 
-    A partly deleted backup must not be made visible again for a reader that started after the deletion began.
+    An interrupted deletion may be rolled back for a new reader only if the backup is still complete.
     """
     sizes = bucket.keys(backup_prefix(name))
     try:

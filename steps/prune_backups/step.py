@@ -195,7 +195,7 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
     if older := bucket.unprefixed:
         expired = active_leases(bucket.own, at)[1]
         with bucket.tolerating_denial(older):
-            # If S3 denies access to the manifests outside the key prefix, the catalog omits those backups.
+            # List the folders too, because the catalog omits backups whose manifests S3 refuses to return.
             existing.update(older.folders(f"{FOLDER}/"))
             plan.unprefixed_objects.extend(_old_records(older, ownership, cluster, existing, at))
     plan.objects.extend(key for key in expired if _cluster_of(key.split("/")[1]) == cluster)
@@ -203,7 +203,7 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
 
 
 def check_known(plan: PrunePlan, catalog: Catalog, cluster: str, namespace: str) -> None:
-    """Raise BadParameters if the plan is empty. Call this if the cluster does not exist, to catch a mistyped name."""
+    """Raise BadParameters if there is nothing to prune. For a nonexistent cluster, this catches a mistyped name."""
     if plan.decisions or plan.leftovers or plan.uploads or plan.objects or plan.unprefixed_objects or plan.notes:
         return
     others = sorted({backup.cluster for backup in catalog.backups if backup.namespace == namespace})

@@ -1,6 +1,6 @@
-"""Prepares recovered tables for the swap: raises AUTO_INCREMENT counters and checks the foreign keys of child tables.
+"""Prepares recovered tables for the swap, by raising AUTO_INCREMENT counters and checking foreign keys.
 
-The live cluster loses both the counter and those foreign keys when a table is dropped.
+This is needed because dropping a table loses its counter and the foreign keys that referenced the table.
 """
 
 from __future__ import annotations
@@ -45,9 +45,10 @@ def raise_counters(live: Target, state: Restore, request: Request, plan: Recover
 
 
 def prepare_child_keys(live: Target, state: Restore, request: Request, missing: MissingObjects) -> None:
-    """Check the foreign keys of live child tables against the staged tables, and record lost keys for the swap to add.
+    """Check that the foreign keys of live child tables are compatible with the staged tables.
 
-    A foreign key is lost if it existed at the recovery target, but both the key and its parent table are now gone.
+    Also record the foreign keys that the swap must recreate. These existed at the recovery target, but have since been
+    dropped together with their parent table.
 
     Raises:
         Refused: An existing foreign key is incompatible with the recovered table.
@@ -58,8 +59,8 @@ def prepare_child_keys(live: Target, state: Restore, request: Request, missing: 
         for item in existing:
             if problem := swap_children.rehearse(connection, item, names):
                 raise Refused(
-                    f"The foreign key {item} does not fit the recovered table: {problem}. Add its table to `tables`, "
-                    "or recover without replace."
+                    f"The foreign key {item} does not fit the recovered table: {problem}. Add the child table "
+                    "to `tables`, or recover without `replace`."
                 )
         catalog = read_catalog(connection, {*names.schemas, *(item.child[0] for item in request.child_keys)})
         used = {item.identity for item in catalog.attached}

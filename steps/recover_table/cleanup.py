@@ -47,7 +47,7 @@ def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_c
     try:
         with closing(Bucket.from_environment()) as bucket:
             dump = TemporaryDump(bucket, kube.namespace, workflow)
-            # Nothing is written to the live cluster before the dump is complete.
+            # If the dump is incomplete, the run has not written to the live cluster, which then needs no cleanup.
             if dump.is_complete() and (resource := kube.find("innodbclusters", cluster)):
                 credentials = root_credentials(kube, resource)
                 settle(Target(wait_for_primary(kube, cluster, credentials, seconds), credentials), dump)
@@ -68,11 +68,11 @@ def settle(live: Target, dump: TemporaryDump) -> None:
             ]
 
         if unfinished() and not query(connection, "SELECT GET_LOCK(%s, %s)", [restore_state.LOCK, LOCK_SECONDS])[0][0]:
-            raise Temporary("A restore is still running on the cluster. The cleanup is repeated later.")
+            raise Temporary("A restore is still running on the cluster. The cleanup will be retried later.")
         swapped = []
         for state in unfinished():
             with restore_state.local_infile(connection, state):
-                pass  # Leaving the block disables local_infile if a killed load left it enabled.
+                pass  # The context manager disables `local_infile` on exit, in case a killed load left it enabled.
             if restore_state.is_swapped(state, read_existing_objects(connection)):
                 swapped.append(state)
                 continue

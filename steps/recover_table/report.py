@@ -21,7 +21,7 @@ MAX_TABLES = 20
 
 
 def describe_plan(request: Request, load: RestorePlan, transactions: int, live: Collection[Name], replace: bool) -> str:
-    """Return the plan. `load` is the part of the backup to load, and `live` has the tables that exist now."""
+    """Describe the plan as text. `load` is the part of the backup to load, and `live` lists the existing tables."""
     rows = sum(table.rows or 0 for table in load.tables)
     lines = [
         f"recover {join_names(list(map(str, request.tables)))} as of {request.point}",
@@ -41,7 +41,7 @@ def describe_plan(request: Request, load: RestorePlan, transactions: int, live: 
 
 
 def describe_deferred_plan(request: Request, transactions: int, replace: bool) -> str:
-    """Return the plan for a physical backup, whose tables are not known yet."""
+    """Describe the plan for a physical backup as text. The backup's tables are unknown until it is restored."""
     lines = [
         f"recover the tables that match {join_names(list(request.patterns))} as of {request.point}",
         f"restore all of the physical backup {request.backup} on a scratch server, and check the names there",
@@ -54,7 +54,7 @@ def describe_deferred_plan(request: Request, transactions: int, replace: bool) -
 
 
 def describe_side_schemas(connection: Any, request: Request, plan: RestorePlan) -> str:
-    """Return the summary of a recovery without replace, with the SQL to compare, merge and drop the tables."""
+    """Summarize a recovery into side schemas, including the SQL to compare, merge and drop the recovered tables."""
     live = read_existing_objects(connection).tables
     lines = [f"recovered {_count(len(plan.tables), 'table')} as of {request.point}; no live table was changed"]
     for table in plan.tables[:MAX_TABLES]:

@@ -18,7 +18,7 @@ from steps.restore.swap_children import ChildKey
 
 NAME = "recover-table"
 MAX_CHARACTERS = 100_000
-"""Limit for an encoded request. Linux limits one argument of a command to 128 KiB."""
+"""Maximum length of an encoded request. Linux limits a single command-line argument to 128 KiB."""
 ENCODED = Text("the output request of recover-preflight", "A-Za-z0-9_=-", MAX_CHARACTERS)
 
 
@@ -64,7 +64,7 @@ class Request:
     def encode(self) -> str:
         text = base64.urlsafe_b64encode(zlib.compress(json.dumps(astuple(self)).encode())).decode()
         if len(text) > MAX_CHARACTERS:
-            raise BadParameters(f"tables matches {len(self.tables)} tables, which is too many. Use several runs.")
+            raise BadParameters(f"`tables` matches too many tables ({len(self.tables)}). Split them over several runs.")
         return text
 
     @classmethod
@@ -79,4 +79,4 @@ class Request:
             names = [tuple(map(Name._make, each)) for each in (tables, needed)]
             return cls(id, backup, gtids, point, names[0], names[1], child_keys, tuple(*patterns))
         except (ValueError, TypeError, zlib.error) as error:
-            raise BadParameters("request is not valid. Pass the output request of recover-preflight.") from error
+            raise BadParameters("`request` is not valid. Pass the `request` output of recover-preflight.") from error

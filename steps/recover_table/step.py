@@ -55,7 +55,7 @@ from steps.verify_backup.restore import provide_server
 from steps.verify_backup.scratch_cluster import scratch_name
 
 LOCK_WAIT_SECONDS = 1800.0
-"""How long the loaded tables wait for another runbook to release the cluster lock."""
+"""How long to wait for another runbook to release the cluster lock before the loaded tables are swapped in."""
 
 replace_option = option(
     "--replace",
@@ -122,9 +122,9 @@ def recover_preflight(
     """Check that the tables can be recovered, and show the plan. A dry run ends after this step."""
     target = _parse_target(until, until_gtid, before_gtid, skip_gtid)
     if not (patterns := split_patterns(tables)):
-        raise BadParameters("tables is empty. Name the tables to recover, such as shop.orders.")
+        raise BadParameters("`tables` is empty. Specify the tables to recover, such as shop.orders.")
     kube = client.connect(namespace)
-    # With `replace`, fail if the cluster's declared labels are unreadable, because they might mark it as production.
+    # With `replace`, fail if the declared labels cannot be read, because they might mark the cluster as production.
     resource = with_declared(kube, kube.cluster(cluster), strict=replace)
     if (replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, workflow)):
         raise Refused.because(reasons)
@@ -150,7 +150,7 @@ def recover_preflight(
 @workflow_option
 @recovery_options
 @replace_option
-@option("--request", required=True, type=ENCODED, help="Output request of recover-preflight.")
+@option("--request", required=True, type=ENCODED, help="The `request` output of recover-preflight.")
 def recover_table(
     namespace: str,
     cluster: str,
@@ -181,7 +181,7 @@ def recover_table(
 
 
 def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace: bool) -> RecoverTableOutputs:
-    """Return the step's outputs. Raise Incomplete with them if an object is missing or a foreign key is violated."""
+    """Return the step's outputs, or raise Incomplete if an object is missing or a foreign key is violated."""
     request, plan = transfer.request, transfer.read_plan()
     problems = [f"{restored.missing_objects} could not be restored"] if restored.missing_objects else []
     with live.session(ALTER_TIMEOUT_SECONDS) as connection:
@@ -208,8 +208,8 @@ def _parse_target(
 ) -> RecoveryTarget:
     if (target := parse_target(until, until_gtid, before_gtid, skip)) is None:
         raise BadParameters(
-            "The point in time is missing. Set before-gtid to the mistake, which `tiphys binlogs list` shows, or set "
-            "until, until-gtid or skip-gtid."
+            "No recovery target is set. Set before-gtid to the GTID of the unwanted transaction, which you can find "
+            "with `tiphys binlogs list`. Alternatively, set until, until-gtid or skip-gtid."
         )
     return target
 
@@ -232,7 +232,7 @@ def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: Re
 
 
 def _in_use(kube: Kube, cluster: str, replace: bool) -> frozenset[Attached]:
-    """Return the live cluster's triggers and constraints if tables will be swapped in."""
+    """Return the live cluster's triggers and constraints, or an empty set if `replace` is false."""
     if not replace:
         return frozenset()
     with find_primary(kube, cluster).session() as connection:
@@ -270,7 +270,7 @@ def _recover_on_scratch(
             provide_server(kube, order, workflow)
             with find_primary(kube, name).session() as connection:
                 backup = read_baseline(connection)
-            # The server has every table, so it replays every change.
+            # A physical backup restores every table, so the changes to all tables are replayed.
             replayed = continuing(plan, backup)
             in_use = _in_use(kube, cluster, replace and not dumped)
             request = replaced(plan_tables(replayed, backup, request.patterns, in_use), id=request.id)
@@ -306,7 +306,8 @@ def _locked(kube: Kube, cluster: str, workflow: str) -> Iterator[None]:
         with hold_lock(kube, cluster, workflow, NAME):
             yield
     finally:
-        _record(kube, cluster, workflow)  # Releasing the lock removed the journal entry, which `reap` still needs.
+        # Releasing the lock removes the journal entry. Add it again, so that `reap` can still clean up.
+        _record(kube, cluster, workflow)
 
 
 @contextmanager
@@ -321,7 +322,7 @@ def without_row_values() -> Iterator[None]:
         if refused := next((each for each in (error, error.__cause__) if isinstance(each, TransactionRefused)), None):
             raise StepError(
                 f"The scratch server rejected transaction {refused.gtid} (error {refused.number}). The live cluster "
-                f"was not changed. Set before-gtid={refused.gtid}, or add it to skip-gtid."
+                f"was not changed. Set before-gtid={refused.gtid}, or add that GTID to skip-gtid."
             ) from None
         message = re.sub(r"(?s)\b(entry|value:?) '.*?'(?= for )", r"\1 '...'", str(error))
         message = re.sub(r", or set accept-missing=true.*? be missing\.", ".", message)

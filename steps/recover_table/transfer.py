@@ -86,10 +86,12 @@ class TemporaryDump:
 
     def delete(self) -> None:
         if keys := self.bucket.keys(self.prefix):
-            self.bucket.delete(self.prefix + MANIFEST)  # A partly deleted dump must not count as complete.
+            # Delete the manifest first, so that a partly deleted dump never looks complete.
+            self.bucket.delete(self.prefix + MANIFEST)
             delete_objects(self.bucket, keys)
             log("files-removed", prefix=self.prefix, files=len(keys))
-        self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")  # Left by `write_dump` if an encrypted dump is cut off.
+        # `write_dump` leaves this object behind if an encrypted dump is interrupted.
+        self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")
         for upload in list_uploads(self.bucket, self.prefix):
             abort_upload(self.bucket, upload)
 
@@ -171,7 +173,7 @@ class Transfer:
         if wrong := [str(name) for name in self.request.tables if name not in equal]:
             reasons = "".join(f" {item.error}." for item in (*expected, *found) if item.error)
             raise StepError(
-                f"The copy of {join_names(wrong)} does not have the checksums of the scratch server.{reasons} Make "
-                "sure that no client writes to the copy, and run recover-table again."
+                f"The copy of {join_names(wrong)} does not have the checksums that were computed on the scratch "
+                f"server.{reasons} Make sure that no client writes to the copy, and run recover-table again."
             )
         log("copy-checked", tables=len(tables), rows=sum(item.rows for item in expected))

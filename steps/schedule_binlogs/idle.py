@@ -1,7 +1,7 @@
-"""Slows down the CronWorkflow `schedule-binlogs` while no cluster archives binlogs.
+"""Makes the CronWorkflow `schedule-binlogs` run less often while no cluster archives binlogs.
 
-The CronWorkflow's `when` condition reads a label that no manifest sets, so a GitOps sync has nothing to reset. If the
-label is removed anyway, the schedule runs in the next minute and sets it again.
+The CronWorkflow's `when` condition checks an idle label. The label is not in any manifest, so a GitOps sync does not
+reset it. If the label is removed anyway, the CronWorkflow runs within a minute and sets it again.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ IDLE_LABEL = "tiphys.dev/idle"
 
 
 def set_idle(kube: Kube, *, idle: bool) -> None:
-    """Set or remove the CronWorkflow's idle label. Failures are only logged, because it keeps running either way."""
+    """Set or remove the CronWorkflow's idle label. A failure is only logged, because it affects only the interval."""
     value = "true" if idle else None
     try:
         schedule = kube.find("cronworkflows", SCHEDULE)

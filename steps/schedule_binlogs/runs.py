@@ -29,12 +29,13 @@ from steps.schedules.start_for_clusters import (
 )
 
 REASON_LABEL = "tiphys.dev/binlog-backup"
-"""Label that records which binlog history and gap a backup run covers. It is used to count backup attempts."""
+"""Label for counting backup attempts. Its value identifies the binlog history and the gap that need the backup."""
 FIRST_BACKOFF, MAX_BACKOFF = timedelta(minutes=5), timedelta(hours=6)
 MAX_SILENCE = timedelta(minutes=10)
-"""An archiver that writes nothing for this long is considered lost, because a pod on a dead node stays Running.
+"""An archiver that has written nothing for this long is considered dead.
 
-Archiving one very large transaction takes less time than this.
+The pod's phase cannot be used, because a pod on a failed node stays Running. The limit is long enough to archive one
+very large transaction.
 """
 ENDED_RUNS_KEPT = 2
 
@@ -63,7 +64,10 @@ class ClusterRuns:
 
     @property
     def being_restored(self) -> bool:
-        """Whether a restore is still creating the cluster. An archiver would mistake the backup's GTIDs for a gap."""
+        """Whether a restore is still creating the cluster.
+
+        No archiver may start until then, because it would mistake the backup's GTIDs for a gap in the archive.
+        """
         return any(_arguments(run).get("create") == "true" for run in self._running("restore"))
 
     def ensure_archiver(self, template: Object) -> None:
@@ -91,7 +95,7 @@ class ClusterRuns:
                 self._remove(run, f"it has written nothing for {status.silence.total_seconds():.0f} s")
 
     def ensure_backup(self, status: BinlogStatus) -> None:
-        """Start a backup if the archive needs one. The delay doubles after each unsuccessful attempt.
+        """Start a backup if the archive needs one. After a failed backup, retry with exponential backoff.
 
         Raises:
             BadParameters: The cluster's backup annotation is invalid or selects tables.
@@ -100,7 +104,7 @@ class ClusterRuns:
             return
         reason = status.history + (f"-{status.open_gaps[-1].found:%Y%m%d-%H%M%S}" if status.open_gaps else "")
         if attempts := self._kube.all("workflows", f"{CLUSTER_LABEL}={self.name},{REASON_LABEL}={reason}"):
-            last = max(attempts, key=name_of)  # Run names end with a timestamp.
+            last = max(attempts, key=name_of)  # Run names end with a timestamp, so the greatest name is the newest run.
             finished = (last.get("status") or {}).get("finishedAt")
             pause = min(FIRST_BACKOFF * 2 ** min(len(attempts) - 1, 10), MAX_BACKOFF)
             if (due := (parse_time(finished) if finished else self._now) + pause) > self._now:

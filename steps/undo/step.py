@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 PRIMARY_TIMEOUT = 60.0
-"""Time to wait for a primary before clearing the ledger, because a drill may have ended during a failover."""
+"""Time to wait for a primary before deleting a drill's test rows. The drill may have ended during a failover."""
 
 
 @step("drill-undo")
@@ -43,8 +43,9 @@ def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -
         undo_entry(kube, entry)
     if resource is None:
         log("cluster-missing", why=f"cluster {cluster} does not exist, so it needs no rollback")
-    elif not keep_ledger and (lock is None or lock.workflow == workflow):  # Otherwise another run may be writing.
-        # In multi-primary mode, drills do not start and there is no single primary to wait for.
+    elif not keep_ledger and (lock is None or lock.workflow == workflow):
+        # Keep the ledger if another run holds the lock, because that run may be writing to it.
+        # Do not wait for a primary in multi-primary mode, because drills never run in that mode.
         seconds = 0.0 if multi_primary.read(resource) is not None else PRIMARY_TIMEOUT
         clear_ledger(kube, resource, {workflow}, seconds=seconds)
 
@@ -79,7 +80,7 @@ def undo_entry(kube: Kube, entry: Entry) -> None:
 
 
 def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
-    """Roll back a run's changes to Kubernetes resources, including the InnoDBCluster if it still exists."""
+    """Roll back a run's changes to Kubernetes resources. The InnoDBCluster may already have been deleted."""
     from steps.faults.fault import FaultContext
     from steps.faults.registry import FAULTS
     from steps.mysql.connection import Credentials
@@ -102,17 +103,18 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
     if lock.fault == recovery.NAME:
         recovery.clean_up(kube, name, lock.workflow, seconds=recovery.REAP_SECONDS)
     if (fault := FAULTS.get(lock.fault)) is not None:
-        # Undoing a fault never needs SQL, so this works even if the cluster or its Secret was deleted.
+        # Pass empty credentials, because undoing a fault needs no SQL and the Secret may have been deleted.
         no_credentials = Credentials("", "")
         for change in fault.undo(FaultContext(kube, name, no_credentials, lock.workflow), lock.previous_state):
             log("change-undone", what=change)
 
 
 def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:
-    """Remove the ledger rows of `runs`, drop the ledger if it is empty, and return the runs that had rows.
+    """Delete the test rows of `runs` from the ledger table, and return the runs that had rows.
 
-    A cluster that is not writable is skipped, because the rows are harmless and `reap` retries later. If the members
-    disagree about the rows, they are kept as evidence. The work tables of an ended undo-transaction are dropped too.
+    The ledger is dropped if it is empty afterwards, and so are any work tables that `undo-transaction` left behind.
+    Rows that differ between members are kept as evidence. If the cluster is not writable, nothing is deleted, because
+    the rows are harmless and `reap` retries later.
 
     Args:
         seconds: Time to wait for a primary, which the drill may have just killed.

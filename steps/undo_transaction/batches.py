@@ -23,10 +23,10 @@ from steps.undo_transaction.staging import Staging
 from steps.undo_transaction.store import CHUNK_BYTES, COLUMNS, Change, Store, open_database
 
 BATCH_SECONDS = 0.2
-"""Target duration of a batch, to which the batch size is adjusted. A client waits for at most one batch."""
+"""Target duration of a batch. The batch size is adjusted to meet it, which limits how long clients wait for locks."""
 FIRST_BATCH_ROWS = 100
 BUSY_SECONDS = 120.0
-"""How long the same rows may be locked by clients before the run stops."""
+"""How long a batch is retried while clients hold locks on its rows. After that, the undo stops."""
 STALLED_SECONDS = 10
 """`wait_timeout` while batches run. It is short so that the server releases the row locks of a lost pod."""
 WATCH_SECONDS = 0.02
@@ -39,7 +39,7 @@ _NO_SUCH_TABLE = frozenset({1049, 1146})
 _WAITING = "SELECT 1 FROM performance_schema.data_lock_waits WHERE requesting_thread_id = PS_THREAD_ID({}) LIMIT 1"
 
 _Step = tuple[int, int, bool, bytes]
-"""One row operation: the table number, the event type, whether foreign keys are checked, and the row images."""
+"""One row operation, as the tuple (table number, event type, whether to check foreign keys, row images)."""
 
 
 class Stopped(StepError):
@@ -114,8 +114,8 @@ class Applier:
     def _take(self, changes: Iterator[Change], returned: deque[Change], size: int) -> list[Change]:
         """Return the next batch of changes.
 
-        Changes that depend on each other in a cycle always stay in one batch. If they do not fit into this batch, they
-        start the next one.
+        Changes with cyclic dependencies are never split across batches. If they exceed the limits of this batch, they
+        are all moved to the next one.
         """
         limit = min(CHUNK_BYTES, self._server.transaction_limit // 4 or CHUNK_BYTES)
         batch: list[Change] = []
@@ -160,7 +160,8 @@ class Applier:
             raise Stopped(message, self._conflicts(batch, locking=False)) from None
         try:
             server.run("COMMIT")
-        except mysql.connector.Error as error:  # The next attempt reads from the binary log whether it succeeded.
+        except mysql.connector.Error as error:
+            # The outcome is unknown. The next attempt checks the binary log to see whether the batch was committed.
             raise Temporary(f"The commit of a batch was not confirmed (error {error.errno}).") from None
         self._batches += 1
         return True
@@ -179,7 +180,7 @@ class Applier:
 
     def _conflicts(self, batch: list[Change], *, locking: bool) -> dict[int, str]:
         tables = self._store.tables
-        # The server itself rejects an insert that collides with a live row.
+        # A batch that only inserts rows without parents needs no check, because the server rejects duplicate keys.
         if locking and not any(change.new or tables[change.table].definition.parents for change in batch):
             return {}
         with closing(open_database(":memory:")) as db:
@@ -187,7 +188,7 @@ class Applier:
             self._server.run("SAVEPOINT staging")
             for number in sorted({change.table for change in batch}):
                 checks.examine(self._stagings[number], [change for change in batch if change.table == number])
-            self._server.run("ROLLBACK TO staging")  # The locks on the live rows remain.
+            self._server.run("ROLLBACK TO staging")  # Discard the staged rows. The locks on the live rows are kept.
             checks.resolve()
             return dict(db.execute("SELECT change, reason FROM conflicts"))
 
@@ -197,7 +198,8 @@ class Applier:
         done, interrupted = threading.Event(), list[bool]()
 
         def watch() -> None:
-            with suppress(mysql.connector.Error):  # innodb_lock_wait_timeout still applies.
+            # If the watcher fails, `innodb_lock_wait_timeout` still limits the wait.
+            with suppress(mysql.connector.Error):
                 while not done.wait(WATCH_SECONDS):
                     if query(self._watcher, _WAITING.format(self._server.id)):
                         interrupted.append(True)
@@ -248,5 +250,5 @@ class Applier:
 
 
 def logged_bytes(image_bytes: int, rows: int, in_cycle: bool) -> int:
-    """Return an upper estimate of what rows add to a transaction, including event headers and the write set."""
+    """Return an upper bound on the bytes that rows add to a transaction, including event headers and the write set."""
     return 3 * (image_bytes + 500 * rows) if in_cycle else image_bytes + 200 * rows

@@ -15,8 +15,8 @@ from steps.undo_transaction.server import Server
 from steps.undo_transaction.staging import ID, Staging
 from steps.undo_transaction.store import Change
 
-# In these tables, `row` is a hash of a live row's key, `value` is a hash of a key value that respects its collation,
-# and `rule` is the name of a constraint.
+# In these tables, `row` is a hash of a live row's key, and `rule` is the name of a constraint.
+# The column `value` is a hash of a key value. Values that are equal in the key's collation have the same hash.
 _FACTS = """
 CREATE TABLE conflicts (change INTEGER PRIMARY KEY, reason TEXT);
 CREATE TABLE edges (change INT, needs INT, PRIMARY KEY (change, needs)) WITHOUT ROWID;
@@ -112,9 +112,9 @@ class Checks:
         self._db.executescript(_RESOLVE)
 
     def _keys_are_free(self, staging: Staging, changes: Sequence[Change]) -> bool:
-        """Return True if the deleted rows can be reinserted without further checks, which avoids staging them.
+        """Return True if the deleted rows can be reinserted without being staged and checked.
 
-        This requires that the table's only relevant constraint is an integer key, and that no live row has any of the
+        This is the case if the table's only relevant constraint is an integer key, and no live row uses any of the
         deleted key values.
         """
         table = staging.table.definition
@@ -153,7 +153,7 @@ class Checks:
 
     def _check_unique(self, staging: Staging, index: Index) -> None:
         table = staging.table.definition
-        # The derived table hides the staged columns, so that the expression of a functional index reads the live row.
+        # Hide the staged columns in a derived table, so that a functional index expression refers to the live row.
         values = ", ".join(f"{part.of('')} AS `tiphys {at}`" for at, part in enumerate(index.parts))
         old = f"(SELECT {ID}, {values} FROM {staging.sql} WHERE {ID} > 0) o"
         match = " AND ".join(part.matches("l", f"o.`tiphys {at}`") for at, part in enumerate(index.parts))
@@ -194,7 +194,7 @@ class Checks:
         if not released or (child := self._related.get(key.child)) is None:
             return
         for index in table.indexes if self._locking else ():
-            # A client that adds a child locks only the entry in the referenced index, not the parent row.
+            # Lock the referenced index too, because inserting a child row locks only its entry in that index.
             if index != table.key and index.columns[: len(columns)] == columns:
                 join = f"STRAIGHT_JOIN {table.name.sql} l FORCE INDEX ({quoted(index.name)})"
                 source = _differing(staging, columns, "<", f"{join} ON {_equal(columns, 'l', columns, 's')}")
@@ -206,7 +206,8 @@ class Checks:
     def _children(self, child: Definition, source: str) -> Iterator[list[list[str]]]:
         """Yield the live rows that reference the staged rows. They are paged, because their number is unbounded."""
         lock = self._lock("SHARE", "c")
-        if child.name not in self._related.changed:  # One child is enough for a conflict.
+        # If the undo does not change the child table, any child row is a conflict, so the rows need not be listed.
+        if child.name not in self._related.changed:
             yield self._server.fields(["id", "'-'"], f"(SELECT DISTINCT -s.{ID} AS id FROM {source}{lock}) found")
             return
         select = f"SELECT -s.{ID} AS id, {child.identity('c')} AS child FROM {source}"
@@ -235,9 +236,9 @@ def _value(columns: Sequence[Column]) -> str:
 
 
 def _differing(staging: Staging, columns: Sequence[Column], side: str, join: str = "") -> str:
-    """Return FROM and WHERE clauses for the staged images in which `columns` are changed and not NULL.
+    """Return the FROM and WHERE clauses that select staged images whose `columns` have changed and are not NULL.
 
-    `side` is ">" for the old images or "<" for the new images. The selected images have the alias `s`.
+    Pass ">" as `side` to select old images, or "<" to select new images. The selected images have the alias `s`.
     """
     present = " AND ".join(f"{column.of('s')} IS NOT NULL" for column in columns)
     return (

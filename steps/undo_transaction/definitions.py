@@ -55,7 +55,7 @@ class Column(NamedTuple):
         value = f"LEFT({self.of(alias)}, {length})" if length else self.of(alias)
         if self.collation and self.kind not in ("enum", "set"):
             return f"WEIGHT_STRING({f'RTRIM({value})' if self.pads else value})"
-        if self.is_integer:  # ZEROFILL changes the text of a number.
+        if self.is_integer:  # Add 0 to remove the leading zeros of a ZEROFILL column.
             return f"CAST({value} + 0 AS BINARY)"
         return value if length else self.exact(alias)
 
@@ -80,9 +80,10 @@ class Part(NamedTuple):
         return f"LEFT({self.column.of(alias)}, {self.length})" if self.length else self.column.of(alias)
 
     def matches(self, alias: str, value: str) -> str:
-        """Return the condition that this part of a live row equals `value`."""
+        """Return an SQL condition that compares this key part of a live row with `value`."""
         condition = f"{self.of(alias)} = {value}"
-        if self.column and self.column.kind in ("enum", "set"):  # An invalid value reads the same as the member ''.
+        # Also compare the numeric values, because an invalid ENUM value and the member '' have the same text.
+        if self.column and self.column.kind in ("enum", "set"):
             condition += f" AND {self.of(alias)} + 0 = {value} + 0"
         return condition
 
@@ -179,7 +180,7 @@ def read_definition(server: Server, name: Name) -> Definition | None:
             name,
         )
     }
-    # SHOW INDEX uses the server's key order. Without a primary key, InnoDB uses the first suitable unique key.
+    # Keep the order of SHOW INDEX, because InnoDB uses the first suitable unique key if there is no primary key.
     indexes = tuple(
         Index(index, not int(repeats), tuple(Part(columns.get(row[4]), row[7], _unescaped(row[14])) for row in rows))
         for (repeats, index), rows in groupby(server.run(f"SHOW INDEX FROM {name.sql}"), lambda row: row[1:3])

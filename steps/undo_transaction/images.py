@@ -18,9 +18,9 @@ _CACHED_PLANS = 4096
 
 
 class Projection:
-    """Extracts some columns from full row images.
+    """Extracts selected columns from full row images.
 
-    The result is a row image of those columns. Its NULL bitmap has room for one more column, the staging table's key.
+    The result is a row image with only those columns. Its NULL bitmap has one extra bit for the staging table's key.
     """
 
     def __init__(self, widths: Sequence[Width], positions: Iterable[int]) -> None:
@@ -52,10 +52,11 @@ class Projection:
         )
 
     def _plan(self, nulls: bytes) -> tuple[bytes, list[tuple[int, int, bool]]]:
-        """Return the NULL bitmap of the selected columns, and the byte ranges of an image with the NULL bitmap `nulls`.
+        """Compute how to extract the selected columns from row images that have the NULL bitmap `nulls`.
 
-        Each range consists of fixed-size values, optionally followed by one variable-size value. It is described by its
-        fixed size, the size of the length prefix, and whether its columns are selected.
+        Returns the NULL bitmap of the result and a list of byte ranges. A range covers fixed-size values and at most
+        one trailing variable-size value. It is a tuple of the fixed size, the size of the length prefix, and whether to
+        copy it.
         """
         bits, chosen = int.from_bytes(nulls, "little"), set(self.positions)
         runs: list[tuple[int, int, bool]] = []

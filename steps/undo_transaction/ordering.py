@@ -24,9 +24,10 @@ _FINISHED = -1
 
 
 def order(store: Store) -> None:
-    """Set the undo order in the columns `level` and `cycle`, and extend each conflict to the changes that depend on it.
+    """Compute the undo order, and propagate each conflict to the changes that depend on the conflicting change.
 
-    A change depends only on changes of lower levels and of its own cycle.
+    The order is stored in the columns `level` and `cycle`. A change depends only on changes that have a lower level or
+    belong to the same cycle.
     """
     store.db.executescript(_SPREAD_CONFLICTS)
     size = (store.value("SELECT MAX(id) FROM changes") or 0) + 1
@@ -56,7 +57,7 @@ def _components(db: sqlite3.Connection, *arrays: memoryview) -> Iterator[tuple[i
                 index[current] = low[current] = visited = visited + 1
                 below[current], top = top, current
             (needed,) = db.execute(next_edge, (current, last_edge[current])).fetchone()
-            if needed and not index[needed]:  # The edge is examined again when the search returns to this node.
+            if needed and not index[needed]:  # Visit the dependency first. This edge is examined again afterwards.
                 caller[needed], current = current, needed
             elif needed:
                 last_edge[current] = needed

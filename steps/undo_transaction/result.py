@@ -22,7 +22,7 @@ class Verdict(StrEnum):
 
 @dataclass
 class Sample:
-    """A row before the transactions, after them, and now. A missing row is None."""
+    """A row's values before the transactions, after them, and now. A field is None if the row did not exist then."""
 
     key: str
     before: Values | None
@@ -33,7 +33,7 @@ class Sample:
 
 @dataclass
 class TableResult:
-    """The numbers of rows to insert, update and delete in one table. `undone` counts those this attempt committed."""
+    """The numbers of rows to insert, update and delete in one table. `undone` counts this attempt's committed rows."""
 
     name: str
     insert: int = 0
@@ -80,7 +80,7 @@ class Result:
 
     @property
     def rows(self) -> int:
-        """The rows that a plan would change, or that a run has changed."""
+        """The number of rows that the undo has changed, or would change in a dry run."""
         return self.planned if self.verdict == Verdict.PLANNED else self.undone
 
     @property

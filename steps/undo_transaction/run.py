@@ -152,15 +152,15 @@ class _Attempt:
         checks = Checks(server, store.db, self._related)
         bar = Progress("Checking rows", store.value("SELECT COUNT(*) FROM changes"), "rows")
         for staging in self._stagings:
-            # Also check changes that already have a conflict. Otherwise a child row could be restored under a newer row
-            # that has reused the key of the original parent.
+            # Check the changes that already have a conflict too, to find the changes that depend on them.
+            # This prevents restoring a child row under a newer row that has reused its parent's key.
             for chunk in chunks(store.changes(f"tbl = {staging.table.number}")):
                 server.run("BEGIN")
                 checks.examine(staging, chunk)
                 server.run("ROLLBACK")
                 bar.advance(len(chunk))
                 if reason := self._request.should_stop():
-                    raise Temporary(f"The plan was not finished, because {reason}.")
+                    raise Temporary(f"Planning was interrupted because {reason}.")
         checks.resolve()
         order(store)
         self._tables = [samples.describe_table(server, store, staging) for staging in self._stagings]
@@ -175,7 +175,8 @@ class _Attempt:
         size, number = self._store.db.execute(f"SELECT MAX({SIZE}), tbl FROM changes").fetchone()
         if size:
             table = self._store.tables[number]
-            needed = (size + len(table.map_body) + _OVERHEAD_BYTES) * 4 // 3  # BINLOG takes base64.
+            # The BINLOG statement encodes events in base64, which adds a third to their size.
+            needed = (size + len(table.map_body) + _OVERHEAD_BYTES) * 4 // 3
             self._check_limit(f"a row of {table.name}", needed, "max_allowed_packet", self._server.packet_limit)
             self._check_transaction(f"a row of {table.name}", logged_bytes(size, 1, in_cycle=False))
 

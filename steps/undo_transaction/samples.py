@@ -33,7 +33,7 @@ def describe_table(server: Server, store: Store, staging: Staging) -> TableResul
 def list_conflicts(
     server: Server, store: Store, stagings: Sequence[Staging], results: Sequence[TableResult], path: Path
 ) -> None:
-    """Write the key and the reason of every conflict to a CSV file, and add the first ones to `results`."""
+    """Write the key and reason of every conflict to a CSV file, and add the first few to `results` as samples."""
     with path.open("w", newline="", encoding="utf-8") as file:
         writer = csv.writer(file)
         writer.writerow(["table", "key", "conflict"])
@@ -70,7 +70,7 @@ def _read(
 ) -> dict[int, Sequence[str | None]]:
     server.run("BEGIN")
     staging.load(changes, whole=bool(join))
-    # Binary results avoid decoding errors for text that is invalid in its own character set.
+    # Fetch the values as bytes, because a column can contain text that is invalid in its character set.
     selected = ", ".join(f"CAST({field} AS BINARY)" for field in fields)
     rows = server.run_private(f"SELECT s.{ID}, {selected} FROM {staging.sql} s {join}")
     server.run("ROLLBACK")

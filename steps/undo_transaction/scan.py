@@ -56,10 +56,11 @@ def read_batch(gtid: Gtid, event: Event, layout: TableMap, checksum_bytes: int) 
 
 
 class Scan:
-    """Tracks the rows that the transactions to undo (`wanted`) changed, from those transactions to the present.
+    """Tracks each row that the transactions to undo (`wanted`) changed, through all later transactions.
 
-    The changes of an earlier undo of `wanted`, and of any reversal of that undo, are merged in. A row that is already
-    restored therefore has no net change. This lets an interrupted undo resume, even if its last COMMIT was unconfirmed.
+    Changes made by an earlier undo of `wanted`, or by a reversal of that undo, are merged into the tracked changes. A
+    row that is already restored therefore has no net change. This lets an interrupted undo resume, even if its last
+    COMMIT was not confirmed.
 
     Attributes:
         batches: The committed batches that undo the wanted transactions and have not been undone themselves.
@@ -136,13 +137,14 @@ class Scan:
                 query = read_query(event, checksum, whole=False)
                 statement = parse(query.readable, query.schema, query.sql_mode, bool(self._server.folds_case))
                 self._read_statement(gtid, statement, wanted)
-            elif event.type == _XA_PREPARE and event.data[HEADER.size]:  # XA COMMIT ... ONE PHASE
+            elif event.type == _XA_PREPARE and event.data[HEADER.size]:
+                # This flag marks XA COMMIT ... ONE PHASE, which leaves no prepared transaction behind.
                 self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
             elif event.type == _INCIDENT:
                 cannot_undo(f"the binary log reports lost events at {gtid}")
 
     def _add_batch(self, batch: Batch) -> bool:
-        """Record a batch and return True if it undoes the requested transactions, or reverses an undo of them."""
+        """Return whether a batch undoes the requested transactions or reverses such an undo, and record it if so."""
         if not self._merged.contains(batch.undoes):
             return False
         self._merged |= GtidSet.of([batch.gtid])

@@ -17,7 +17,7 @@ from steps.mysql.gtid import GtidSet
 
 SCHEMA = "tiphys"
 WORK_TABLE = re.compile(r"(undo_[0-9a-f]{12})(_\d+)?")
-"""Matches the name of an undo's progress table. A name with the numeric suffix belongs to a staging table."""
+"""Matches the names of an undo's work tables. Staging tables have a numeric suffix, and the progress table has none."""
 WRITER_LOCK = "tiphys.undo"
 STATEMENT_BYTES = 1 << 20
 IDLE_SECONDS = 3600
@@ -106,7 +106,7 @@ class Server:
             try:
                 self.run(f"KILL {int(holder)}")
             except mysql.connector.Error as error:
-                if error.errno != 1094:  # The session has ended in the meantime.
+                if error.errno != 1094:  # Ignore "Unknown thread id", which means that the session has already ended.
                     raise
         if not self.run("SELECT GET_LOCK(%s, 20)", [lock])[0][0]:
             raise Temporary("The session of an earlier undo has not ended yet.")

@@ -68,7 +68,7 @@ def find_extent(
 
 
 class Log:
-    """A cursor over the cluster's transactions. It starts at the archived binlog file with the first one to undo.
+    """A cursor over the cluster's transactions, starting at the binlog piece with the first transaction to undo.
 
     Attributes:
         known: The transactions before the cursor.
@@ -100,8 +100,8 @@ class Log:
         missing = executed - self.known
         if not (remaining := len(missing)):
             return
-        # The stream can include transactions that are not in `executed`. They cannot be excluded in advance, because
-        # their GTIDs are unknown, so they are added to `known` as they arrive.
+        # The stream can also contain transactions that were committed after `executed` was read.
+        # The GTIDs of such transactions are not known in advance, so collect them here and add them to `known`.
         extra = []
         with follow(self._address, self._credentials, self.known) as stream, stream.long_timeout():
             for transaction in stream.reader.transactions():

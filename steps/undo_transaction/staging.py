@@ -39,7 +39,8 @@ class Staging:
         nullable = bitmap(range(self._count), self._count + 1)
         self._map = _EXACT_BIT_LENGTHS + names + types + packed(len(metadata)) + metadata + nullable
         vectors = [int(column.type[len("vector(") : -1]) for column in definition.columns if column.kind == "vector"]
-        if dimensions := b"".join(map(packed, vectors)):  # The server requires this part of the optional metadata.
+        # The server requires the dimensions of VECTOR columns in the optional metadata.
+        if dimensions := b"".join(map(packed, vectors)):
             self._map += _VECTOR_DIMENSIONS + packed(len(dimensions)) + dimensions
         self._all = table.projection(range(self._count))
         self._keys = self._all
@@ -51,7 +52,7 @@ class Staging:
             self._keys = table.projection(definition.positions(keys))
 
     def load(self, changes: Sequence[Change], *, whole: bool = False) -> None:
-        """Insert the new images in full, and only the key columns of the old images unless `whole` is set."""
+        """Insert row images into the staging table. Unless `whole` is set, old images have only their key columns."""
         self._server.send(self._statements(changes, self._all if whole else self._keys))
 
     def _statements(self, changes: Sequence[Change], old: Projection) -> Iterator[bytes]:
@@ -71,10 +72,10 @@ class Staging:
                 yield from statements(self._map, PARTIAL_UPDATE, size, key + change.patch[: len(key)], [row])
 
     def live_join(self, staged: str, live: str) -> str:
-        """Return the table reference and the condition that join a staged image with the live row of the same key."""
+        """Return the SQL fragment `TABLE ON CONDITION` that joins a staged image to the live row with the same key."""
         key = self.table.definition.key
         assert key
-        # Compare whole columns, because MySQL can then use a prefix index.
+        # Compare whole columns, because MySQL cannot use a prefix index for a comparison with LEFT().
         parts = (part._replace(length=None) for part in key.parts)
         condition = " AND ".join(part.matches(live, part.of(staged)) for part in parts)
         return f"{self.table.name.sql} {live} ON {condition}"

@@ -170,7 +170,7 @@ def _undo(kube: Kube, resource: Object, request: Request) -> Result:
 
 
 def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
-    """Write the reports and return the outputs. If the undo was refused or is incomplete, raise an error with them."""
+    """Write the reports and return the outputs. Raise an error instead if the undo was refused or is incomplete."""
     from steps.undo_transaction.report import write_reports
 
     html, data = write_reports(result, namespace, outputs_folder())

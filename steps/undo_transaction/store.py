@@ -116,7 +116,7 @@ class Store:
         self.db.close()
 
     def value(self, sql: str, *parameters: Any) -> Any:
-        """Return the first value of a query, or None if it has no rows."""
+        """Return the first column of a query's first row, or None if there are no rows."""
         return (self.db.execute(sql, parameters).fetchone() or [None])[0]
 
     def add_deletes(self, table: Table, rows: list[KeyedImage]) -> None:
@@ -130,7 +130,7 @@ class Store:
     def add(
         self, table: Table, before: KeyedImage | None, after: KeyedImage | None, patch: bytes | None = None
     ) -> None:
-        """Merge a row change into the earlier changes of that row."""
+        """Record a row change, merging it with any earlier changes to the same row."""
         table.only_deletes = False
         key, new = after or (before[0] if before else b"", None)
         known = "SELECT id, new, patch FROM changes WHERE tbl = ?1 AND"
@@ -151,11 +151,11 @@ class Store:
             self.db.execute(sql, (number,))
 
     def touch(self, table: Table, keys: Iterable[bytes], gtid: str) -> None:
-        """Record that another transaction changed rows. Only the first such transaction is kept for each row."""
+        """Record that an unrelated transaction changed these rows. Only the first such transaction is kept per row."""
         self._set_touched(table, keys, "?3", "touched IS NULL", gtid)
 
     def untouch(self, table: Table, keys: Iterable[bytes], undone: GtidSet) -> None:
-        """Stop treating rows as changed by the transactions in `undone`, because another undo has reversed those."""
+        """Forget that the transactions in `undone` changed these rows, because another undo has reversed them."""
         self.db.create_function(
             "undone", 1, lambda gtid: bool(gtid) and " " not in gtid and undone.contains(GtidSet.parse(gtid))
         )
@@ -183,10 +183,10 @@ class Store:
         )
 
     def _join_exchanged(self, table: Table) -> None:
-        """Merge two changes if the new image of one equals the old image of the other, because that row needs no undo.
+        """Merge pairs of changes in which a new image equals an old image, because that row is already restored.
 
-        This happens after cyclically dependent changes were undone. Such an undo deletes and reinserts the rows, so the
-        binlog does not show which deleted row corresponds to which inserted row.
+        Such pairs appear after changes with cyclic dependencies were undone. That undo deletes and reinserts the rows,
+        so the binlog does not show which deleted row corresponds to which inserted row.
         """
         pairs = (
             "FROM changes x CROSS JOIN changes y ON (y.tbl, y.key) = (x.tbl, x.old_key) AND y.id != x.id"

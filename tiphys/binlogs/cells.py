@@ -34,7 +34,8 @@ def decode(stored: bytes | None, field: Field, *, partial: bool = False) -> Valu
     data = stored[field.prefix :]
     try:
         return list(json_edits(data)) if partial else _decode(data, field)
-    except (struct.error, LookupError, ValueError):  # For example, the empty geometry of a NOT NULL column.
+    except (struct.error, LookupError, ValueError):
+        # Some stored values are not valid, such as the empty default of a NOT NULL geometry column.
         return _hexadecimal(data)
 
 

@@ -40,7 +40,7 @@ _DISPUTED = {
     "ujis": "\uff3c",
     "swe7": "@[\\]^`{|}~\x7f",
 }
-"""For each character set, the characters in Python's decoded text that MySQL would have decoded differently."""
+"""The characters for which Python's codec disagrees with MySQL, by character set."""
 
 
 @cache
@@ -63,6 +63,7 @@ def decode_text(data: bytes, collation: int) -> str | None:
         return None
     if charset == "ucs2" and 2 * len(text) != len(data):  # Unlike UTF-16, ucs2 has no surrogate pairs.
         return None
-    if charset == "big5" and text.encode("big5") != data:  # Python accepts duplicate codes that MySQL rejects.
+    # Big5 has duplicate codes for some characters. Python decodes them, but MySQL rejects them.
+    if charset == "big5" and text.encode("big5") != data:
         return None
     return text.translate(_LATIN1) if charset == "latin1" else text

@@ -56,7 +56,10 @@ class DdlLog:
         self._stretches: dict[int, Stretch] = {}
 
     def before(self, place: Place) -> Iterator[Stretch]:
-        """Yield the DDL before a transaction, newest first. The last item stands for everything before the archive."""
+        """Yield the DDL before a transaction, newest first.
+
+        The last item has no statements. It represents the time before the start of the archive.
+        """
         for stretch in self._read(range(place.piece, self.extent.first.number - 1, -1)):
             yield stretch._replace(statements=[ddl for ddl in reversed(stretch.statements) if ddl.place < place])
         yield Stretch(self.extent.first.before, [], "the archive does not reach back to its CREATE TABLE")
@@ -67,7 +70,7 @@ class DdlLog:
             yield stretch._replace(statements=[ddl for ddl in stretch.statements if ddl.place > place])
 
     def _read(self, numbers: range) -> Iterator[Stretch]:
-        ahead = 1  # Start small, because the caller usually stops early.
+        ahead = 1  # Prefetch few pieces at first, because the caller usually stops early.
         for index, number in enumerate(numbers):
             if number not in self._stretches:
                 block = numbers[index : index + ahead]
@@ -101,7 +104,7 @@ class DdlLog:
         piece = item.piece
         with open_piece(self.extent.archive.bucket, piece, self._keyring_for(piece), item.content) as reader:
             for position, transaction in enumerate(reader.transactions()):
-                # DDL follows the GTID event directly, or after BEGIN in CREATE TABLE ... SELECT.
+                # Check only the first events. DDL follows the GTID event, or BEGIN in CREATE TABLE ... SELECT.
                 for event in islice(plain_events(transaction.events, reader.checksum_bytes), 3):
                     if event.type == QUERY and not is_begin(event, reader.checksum_bytes):
                         query = read_query(event, reader.checksum_bytes)

@@ -36,7 +36,7 @@ class _Unknown(Exception):
 
 
 class _Known(NamedTuple):
-    """A table definition, where it was found, and the most hidden columns that its functional indexes can add."""
+    """A table definition and its origin. `max_hidden` is an upper bound on its hidden functional index columns."""
 
     definition: Definition
     source: str
@@ -60,7 +60,7 @@ class Definitions:
                 if known := find(name, place):
                     if layout := named_layout(logged, *known):
                         return layout
-                    # The table was altered outside the binlog, so the other sources cannot be trusted either.
+                    # A mismatch means that an ALTER TABLE was not logged, so do not try the other sources.
                     problems.append(f"the definition from {known.source} does not match the logged column types")
                     break
             except (_Unknown, StepError, ToolError) as error:
@@ -74,7 +74,7 @@ class Definitions:
         archive = self._log.extent.archive
         try:
             backups = finished_backups(archive.bucket)
-        except StepError:  # The user may have access only to the archive.
+        except StepError:  # Continue without backups, because the user may be allowed to read only the binlog archive.
             return []
         return [(item, gtids_of(item)) for item in backups if belongs_to(replace(item, include=()), archive.history)]
 
@@ -90,7 +90,8 @@ class Definitions:
                 backup = backups.pop(0)[0]
                 try:
                     origin = self._in_backup(backup, name)
-                except (StepError, ToolError):  # An older backup or the archive may still have the definition.
+                except (StepError, ToolError):
+                    # Skip an unreadable backup. An older backup or the archive may still have the definition.
                     continue
                 if origin or not backup.selection:
                     return self._applied(origin, later)
@@ -111,7 +112,7 @@ class Definitions:
     def _steps_back(self, place: Place) -> Iterator[tuple[GtidSet | None, Ddl | None, str]]:
         """Walk backwards through the archive, and yield (GTIDs, DDL statement, problem) for each file and statement.
 
-        The search can stop at an item if a backup contains its GTIDs.
+        If a backup contains an item's GTIDs, the caller can take the definition from that backup and stop.
         """
         for stretch in self._log.before(place):
             yield stretch.known, None, stretch.problem
@@ -193,13 +194,14 @@ def _concerning(ddl: Ddl, name: Name) -> Statement | None:
         names = list(filter(None, [*statement.names, statement.new_name])) if statement.kind == "TABLE" else []
     if name in names:
         return statement
-    if name.sql.lower() in (other.sql.lower() for other in names):  # lower_case_table_names is unknown here.
+    # The names may refer to the same table, depending on the server's `lower_case_table_names`.
+    if name.sql.lower() in (other.sql.lower() for other in names):
         raise _Unknown(f"{ddl.place.gtid} changes a table whose name differs only in case")
     return None
 
 
 def _name_before(statement: Statement, name: Name) -> Name | None:
-    """Return the previous name of the table that is called `name` after a rename, or None if there is no such table."""
+    """Return the name that the table `name` had before a rename, or None if no table has that name afterwards."""
     names = [*statement.names, *filter(None, [statement.new_name])]
     for old, new in reversed(list(zip(names[::2], names[1::2], strict=False))):
         if name == new:

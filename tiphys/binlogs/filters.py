@@ -27,7 +27,7 @@ def parse_kinds(values: Sequence[str]) -> frozenset[str]:
 
 
 class ChangeFilter:
-    """A filter that a change passes if it matches any table pattern and any kind. An empty list matches everything."""
+    """Selects changes by table and by kind. Without patterns all tables match, and without kinds all kinds match."""
 
     def __init__(self, tables: Sequence[str] = (), kinds: frozenset[str] = frozenset()) -> None:
         self._patterns, self._kinds = [NamePattern(text.lower()) for text in tables], kinds

@@ -25,7 +25,7 @@ class JsonEdit(NamedTuple):
 
 
 def json_text(data: bytes) -> str:
-    """Return a document as the server prints it. The server reads an empty value as null."""
+    """Format a binary JSON document as the server does. Empty data is treated as JSON null."""
     return _value(data, data[0], 1) if data else "null"
 
 
@@ -52,7 +52,7 @@ def _value(data: bytes, kind: int, at: int) -> str:
         return repr(struct.unpack_from(_NUMBERS[kind], data, at)[0])
     if kind == _STRING:
         return _quoted(_sized(data, at))
-    code, content = data[at], _sized(data, at + 1)  # An opaque value, which has an SQL type.
+    code, content = data[at], _sized(data, at + 1)  # An opaque value starts with its SQL type code.
     if code == _DECIMAL:
         return decimal_text(content[2:], content[0], content[1])
     if code in (_TIMESTAMP, _DATE, _TIME, _DATETIME):

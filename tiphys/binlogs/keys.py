@@ -42,7 +42,7 @@ class KeyFilter:
     def matches(self, row: Row) -> bool:
         """Return whether a row matches any key. Raise UnusableKey if a minimal row image lacks a column to compare."""
         before = row.before or {}
-        after = before | (row.after or {})  # A minimal after image omits unchanged columns.
+        after = before | (row.after or {})  # Fill in the unchanged columns, which a minimal after image omits.
         for key in self._keys:
             for image in (before, after):
                 if all((value := image.get(at)) is not None and test(value) for at, test in key.items()):
@@ -112,20 +112,21 @@ def _test(text: str, field: Field) -> _Test:
 
 
 def _binary_readings(text: str) -> list[bytes]:
-    """Return the bytes that `text` can mean: literal text, hexadecimal digits, or a UUID in either byte order."""
+    """Return the possible bytes for `text`, read as literal text, as hexadecimal, or as a UUID in either byte order."""
     readings = [text.encode(errors="surrogateescape")]
     if match := _HEXADECIMAL.fullmatch(text.strip("{}").replace("-", "")):
         readings.append(data := bytes.fromhex(match[1]))
         if len(data) == _UUID_BYTES and "-" in text:
-            readings.append(data[6:8] + data[4:6] + data[:4] + data[8:])  # UUID_TO_BIN(text, 1)
+            # This is the byte order of UUID_TO_BIN(text, 1), which swaps the time fields.
+            readings.append(data[6:8] + data[4:6] + data[:4] + data[8:])
     return readings
 
 
 def _comparable(text: str, field: Field) -> str:
     """Normalize a value for comparison.
 
-    Times get a uniform format. For strings, case, accents and trailing spaces are removed as far as needed to
-    approximate the column's collation.
+    Times are converted to one format. Strings are normalized to approximate the column's collation, which may ignore
+    case, accents and trailing spaces.
     """
     if field.code in (types.TIME, types.DATETIME, types.TIMESTAMP):
         text = text.removesuffix(UTC_SUFFIX).replace("T", " ")

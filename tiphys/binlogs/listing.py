@@ -71,7 +71,7 @@ def list_lines(shortlist: Shortlist, window: Window, tables: Sequence[str]) -> I
 
 
 def restore_lines(shortlist: Shortlist, cluster: str, options: str) -> Iterator[str]:
-    """Yield the restore command that undoes a transaction. `options` selects the Kubernetes cluster."""
+    """Yield instructions for restoring to just before a transaction. `options` selects the Kubernetes cluster."""
     shown = shortlist.result()[0]
     gtid = shown[0].gtid if len(shown) == 1 else "GTID"
     yield "\nTo restore into a new cluster up to just before a transaction, run this command."
@@ -88,7 +88,7 @@ def _change_values(change: Change) -> dict[str, str | None]:
 
 
 def change_lines(summary: Summary, shortlist: Shortlist | None = None) -> Iterator[str]:
-    """Yield a line for each change of a transaction, and mark those that are unusual in `shortlist`."""
+    """Yield a line for each change of a transaction. Changes that `shortlist` considers unusual are marked."""
     for change, rows in summary.changes.items():
         kind, name = change
         if kind in ROW_EVENTS.values():

@@ -46,7 +46,7 @@ class LiveServer:
 
     @staticmethod
     def wait_until_archived(archive: Archive, executed: GtidSet) -> Extent:
-        """Wait up to CATCH_UP_SECONDS for the archive to contain `executed`. Return its extent even after a timeout."""
+        """Wait up to `CATCH_UP_SECONDS` for `executed` to be archived. Return the extent, even after a timeout."""
         for _ in poll(CATCH_UP_SECONDS, interval=1):
             if archive.extent().last.known.contains(executed):
                 break

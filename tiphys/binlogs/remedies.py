@@ -14,7 +14,7 @@ from tiphys.binlogs.text import COLUMNS, wrap
 
 
 class Remedy(NamedTuple):
-    """A suggested command and its description. `words` are shell-quoted, and an option with its value is one word."""
+    """A suggested command and its description. `words` are its shell-quoted parts, which are never wrapped."""
 
     text: str
     words: list[str]
@@ -31,7 +31,7 @@ class Remedy(NamedTuple):
 
 
 def shell_word(text: str) -> str:
-    """Quote a word for a shell, without printing control characters."""
+    """Quote a word for a shell. Control characters are written as escape sequences."""
     if text.isprintable():
         return shlex.quote(text)
     data = text.encode(errors="surrogateescape")

@@ -93,7 +93,8 @@ class RowSearch:
             assert self._current
             find, place = self._current
             layout, keys = logged_layout(data, table), None
-            if self.limit or not all(re.match(r"@\d+=", key) for key in self.keys):  # Keys like @1=5 need no names.
+            # Look up the column names only if they are needed. Positional keys such as @1=5 work without them.
+            if self.limit or not all(re.match(r"@\d+=", key) for key in self.keys):
                 layout = find(name, layout, place)
             try:
                 keys = KeyFilter(self.keys, layout) if self.keys else None
@@ -107,7 +108,7 @@ def _shown(change: Change, layout: Layout, row: Row) -> ShownRow:
     fields = layout.fields
 
     def value(at: int, stored: bytes | None, *, partial: bool) -> Value:
-        # The first two columns of the server's credential tables identify the account.
+        # In MySQL's credential tables, redact all but the first two columns, which identify the account.
         secret = _PASSWORD_COLUMN.fullmatch(fields[at].name) or (holds_credentials(change.name) and at > 1)
         if stored is not None and secret and (fields[at].code in STRINGS or fields[at].prefix):
             return Bare(REDACTED)

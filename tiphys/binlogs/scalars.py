@@ -25,7 +25,7 @@ def decimal_text(data: bytes, precision: int, scale: int) -> str:
 
 
 def single_float(data: bytes) -> float:
-    """Return the shortest decimal number that is stored as these four bytes."""
+    """Decode a 4-byte FLOAT as the shortest decimal number that encodes to the same bytes."""
     (exact,) = struct.unpack("<f", data)
     for digits in range(1, 10):
         with suppress(OverflowError):
@@ -92,7 +92,7 @@ def geometry_text(data: bytes) -> str:
         return f"({','.join(parts)})" if parts else " EMPTY"
 
     def shape(*, named: bool) -> str:
-        (kind,) = take("<xI")  # The server stores all geometries in little-endian byte order.
+        (kind,) = take("<xI")  # Skip the byte order flag, because the server stores all geometries as little-endian.
         return _SHAPES[kind - 1] * named + body(kind)
 
     (srid,) = take("<I")

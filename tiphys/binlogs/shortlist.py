@@ -1,10 +1,11 @@
 """Selects the transactions to show, so that a mistake is not buried under ordinary traffic.
 
-Selection is round-robin over the kinds of change and, within each kind, over the tables, largest transaction first.
-A single DROP, the largest DELETE and the only UPDATE of a table are therefore all shown. The rest are counted.
+The selection is round-robin over the kinds of change and, within each kind, over the tables, largest transaction first.
+A single DROP, the largest DELETE and a table's only UPDATE are therefore all shown. Other transactions are only
+counted.
 
-Within a table, unusual transactions alternate with the largest ones. A transaction is unusual if few others have its
-shape, which consists of its row count, its tables, the columns that it updates and its statement without literals.
+Within a table, unusual transactions alternate with the largest ones. A transaction is unusual if few others have the
+same shape: the same row count, tables, updated columns and statement, ignoring literals.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ from tiphys.binlogs.summary import Change, Summary
 _MOST_HARMFUL_FIRST = ("drop", "truncate", "delete", "update", "alter", "rename")
 _UNUSUAL_ONE_IN = 20
 _MAX_SHAPES = 1000
-"""Maximum number of transaction shapes (see the module docstring) to track per table and kind of change.
+"""Maximum number of distinct transaction shapes to track per table and kind of change.
 
-With more shapes than this, a rare shape is no longer a sign of a mistake.
+If the workload is more varied than this, a rare shape does not indicate a mistake.
 """
 _EXACT_ROWS = 16
 _LITERALS = re.compile(r"""(?:(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|/\*.*?\*/|-?\b\d[\w.]*|NULL\b)[\s,()]*)+""")
@@ -35,7 +36,7 @@ T = TypeVar("T")
 
 
 class Omitted(NamedTuple):
-    """The number of omitted transactions with a given change, and the largest row count among them, if known."""
+    """Summary of the omitted transactions for one table and kind of change. `max_rows` is None if it is unknown."""
 
     change: Change
     transactions: int
@@ -51,7 +52,7 @@ class _Entry(NamedTuple):
 
 
 class Shortlist:
-    """Keeps the `limit` highest-ranked transactions per table and kind of change, however many are added.
+    """Keeps only the `limit` highest-ranked transactions per table and kind of change, so that memory use is bounded.
 
     Args:
         moment: Among transactions of equal size, those closest to this time are preferred.
@@ -83,7 +84,7 @@ class Shortlist:
         self.names: dict[Name, bool] = {}
 
     def add(self, summary: Summary, only: Collection[Change] | None = None) -> None:
-        """Add a transaction. If `only` is given, ignore the transaction's changes that are not in `only`."""
+        """Add a transaction. If `only` is given, consider only the changes that it lists."""
         changes = self._wanted_changes(summary)
         if only is not None:
             changes = {change: rows for change, rows in changes.items() if change in only}
@@ -99,7 +100,10 @@ class Shortlist:
                 self._keep(self._examples[change, shape], entry)
 
     def rarity(self, summary: Summary, change: Change) -> tuple[int, int] | None:
-        """Return (similar transactions, all transactions with this change) if this one is unusual, otherwise None."""
+        """Return how rare a transaction is, or None if it is not unusual.
+
+        The result is the number of similar transactions and the total number of transactions with this change.
+        """
         alike, total = self._shapes[change][_shape(summary, change)], self._counts[change]
         return (alike, total) if 0 < alike * _UNUSUAL_ONE_IN <= total else None
 

@@ -60,7 +60,7 @@ class RowConsumer(Protocol):
 def summarize(
     transaction: Transaction, reader: BinlogReader, history: str, consumer: RowConsumer | None = None
 ) -> Summary:
-    """Summarize a transaction by consuming its events. It must be the one that `reader` yielded last."""
+    """Summarize a transaction, consuming its events. `transaction` must be the latest one that `reader` yielded."""
     summary, checksum_bytes = Summary(transaction.gtid, transaction.committed, history), reader.checksum_bytes
     tables: dict[bytes, tuple[Event, TableMap]] = {}
     encoding = "utf-8"
@@ -72,7 +72,8 @@ def summarize(
             _add_rows(summary, event, *tables[event.data[TABLE_ID]], checksum_bytes, consumer)
         elif code == QUERY:
             query = read_query(event, checksum_bytes, whole=False)
-            encoding = query.encoding  # BEGIN has the character set of the statements that follow.
+            # Remember the character set of BEGIN, because the rows query events that follow do not record one.
+            encoding = query.encoding
             _add_statement(summary, query.schema, query.readable)
         elif code == _ROWS_QUERY:
             end = len(event.data) - (0 if event.rest else checksum_bytes)
@@ -90,7 +91,8 @@ def _add_rows(
     change = Change(ROW_EVENTS[event.type], Name(table.schema, table.table))
     consumer = consumer if consumer and consumer.wants(change) else None
     if consumer and event.rest:
-        event = Event(b"".join([event.data, *event.rest]))  # The chunks can be read only once.
+        # Load the whole event, because it is read twice and its chunks can be consumed only once.
+        event = Event(b"".join([event.data, *event.rest]))
     before, rows = summary.changes.get(change, 0), count_rows(event, table, checksum_bytes)
     summary.changes[change] = None if before is None or rows is None else before + rows
     summary.incomplete |= not _has_all_columns(event)

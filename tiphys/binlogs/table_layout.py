@@ -112,7 +112,9 @@ def logged_layout(event_data: bytes, table: TableMap) -> Layout:
 
 
 def named_layout(logged: Layout, definition: Definition, source: str, max_hidden: int = 0) -> Layout | None:
-    """Add column names, ENUM and SET members and the key from `definition`. Return None if it does not fit `logged`.
+    """Return `logged` with the column names, ENUM and SET members and key from `definition`.
+
+    Returns None if the definition does not match the logged columns.
 
     Args:
         max_hidden: The number of hidden columns that functional indexes may have added at the end.
@@ -144,7 +146,8 @@ def _fits(field: Field, column: Column) -> bool:
 def _collations(extra: dict[int, bytes], kind: int, positions: Sequence[int]) -> dict[int, int]:
     """Return the collation ID of each column position, from a table map's optional metadata.
 
-    The metadata field `kind` has a default with exceptions. Alternatively, the field `kind + 1` lists every column.
+    The server writes one of two fields. Field `kind` contains a default collation and the columns that differ from it.
+    Field `kind + 1` contains the collation of every column.
     """
     if kind not in extra:
         return dict(zip(positions, _integers(extra.get(kind + 1, b"")), strict=False))

@@ -15,10 +15,10 @@ _WITH_CREATE = frozenset({"CREATE", "ALL", "ALL PRIVILEGES"})
 
 
 class Accounts:
-    """Analyzes account statements.
+    """Analyzes statements that change accounts and privileges.
 
-    MySQL grants privileges on a nonexistent table only together with CREATE. A grant on a table that the copy lacks
-    therefore also grants CREATE temporarily, and that privilege is revoked after the replay.
+    MySQL rejects a grant on a nonexistent table unless the grant includes CREATE. If the restored copy lacks the table,
+    CREATE is therefore added to the grant, and is revoked after the replay.
 
     Args:
         existence: Collects the conflicts and the accounts that exist on only one server.
@@ -28,10 +28,10 @@ class Accounts:
     def __init__(self, catalog: Catalog, existence: Existence, is_replayed: Callable[[str], bool]) -> None:
         self._catalog, self._existence, self._is_replayed = catalog, existence, is_replayed
         self._omitted_grant_schemas: set[str] = set()
-        """Schemas for which a grant was omitted.
+        """Schemas for which a GRANT was omitted from the replay.
 
-        A REVOKE of a nonexistent grant is expected only in these schemas. Elsewhere, that error means that the source
-        had partial_revokes enabled.
+        In these schemas, a later REVOKE is expected to find no grant. In any other schema, a missing grant means that
+        the source had `partial_revokes` enabled.
         """
         self._can_create: dict[tuple[Account, Name], bool] = {}
         """The CREATE privileges on tables in the restored copy. The value is False if the privilege is temporary."""
@@ -48,7 +48,7 @@ class Accounts:
     def follow(self, step: Step, statement: Statement, change: AccountChange) -> Rewrite | None:
         """Analyze an account statement. Return None if it is sent unchanged."""
         others = [account for account in change.accounts if self._is_replayed(account.user)]
-        # The feed withholds statements about internal accounts, and reports any other accounts that they name.
+        # Statements that change internal accounts are never replayed. `ArchiveFeed` withholds and reports them.
         is_internal = others != change.accounts
         problem = "" if is_internal or step.skipped else self._blocking_reason(statement, change)
         applied = not (is_internal or step.skipped or problem)

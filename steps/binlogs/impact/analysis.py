@@ -61,7 +61,8 @@ def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Resto
     except DamagedArchive:
         if not plan.skipped:
             raise
-    return _analyze(plan, keyring, copy, dump, plan.gtids)  # The user may have skipped the damaged piece.
+    # Retry without reading the skipped transactions, because the damage may be limited to them.
+    return _analyze(plan, keyring, copy, dump, plan.gtids)
 
 
 def _analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan, needed: GtidSet) -> Script:
@@ -74,7 +75,7 @@ def _analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Rest
 
 
 class _Pass:
-    """A single analysis pass over the transactions. It is repeated if new hints affect earlier transactions."""
+    """One pass of the analysis over all transactions. The pass is repeated if it discovers new `Hints`."""
 
     def __init__(self, plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints) -> None:
         self._plan, self._refused, self._script = plan, copy.refused, Script()
@@ -139,7 +140,10 @@ class _Pass:
                     self._script.edit(step.position, rewrite)
 
     def _refuse_rows(self, gtid: Gtid, name: Name, message: str) -> None:
-        """Stop applying changes to a table if the server's error message mentions the table or is empty."""
+        """Stop applying changes to a table that caused a server error.
+
+        The table is assumed to be the cause if `message` mentions it, or if `message` is empty.
+        """
         if (not message or ".".join(name) in message) and (table := self._catalog.source.get(name)):
             table.freeze(gtid, "is refused by the server")
             self._catalog.version += 1

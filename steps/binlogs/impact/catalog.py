@@ -34,7 +34,7 @@ class Table:
         source: The definition on the source, or None if it is unknown.
         copy: The definition in the copy, or None if it is unknown.
         absence: The reason why the copy lacks the table, as a clause for messages.
-        frozen: Whether a whole change was omitted, so that no later change can be applied.
+        frozen: Whether the table receives no further changes, because an earlier change had to be omitted.
         rows: The row differences between the source and the copy.
         next_id: The lowest unused AUTO_INCREMENT value. It is tracked only for tables in `Hints.counted`.
         skipped_names: The columns, indexes and partitions that skipped statements refer to.
@@ -63,7 +63,10 @@ class Table:
     triggers: set[str] = field(default_factory=set)
 
     def conflict(self, gtid: Gtid, reason: str) -> None:
-        """Record that a transaction cannot be applied as it ran on the source. `reason` is appended to its GTID."""
+        """Record that a transaction cannot be applied as it ran on the source.
+
+        The conflict's message consists of the GTID followed by `reason`.
+        """
         self.cause = self.cause or Cause(f"{gtid} {reason}")
         self.cause.add(gtid)
 
@@ -78,8 +81,8 @@ class Hints:
     """Information about later transactions, collected in one analysis pass for use in the next.
 
     Attributes:
-        needed: Origins of excluded tables from which an included table is later derived.
-        counted: Origins of tables whose AUTO_INCREMENT counter is later reset by a skipped statement.
+        needed: The `origin` of each excluded table from which an included table is later derived.
+        counted: The `origin` of each table whose AUTO_INCREMENT counter is later reset by a skipped statement.
     """
 
     needed: set[object] = field(default_factory=set)
@@ -90,14 +93,14 @@ class Hints:
 
 
 class Catalog:
-    """The tables of the source and the restored copy, by name. A table on both servers is one shared object.
+    """The tables of the source and the restored copy, by name. Both share one `Table` if the table exists on both.
 
     Attributes:
         source: The known tables and views on the source.
         copy: The tables and views in the copy.
         schemas: The default character set of each schema in the copy, or an empty string if it is unknown.
         source_charsets: The source's default character set of each schema that a skipped statement created or altered.
-        gone: Excluded names that the source has dropped or renamed.
+        gone: Names of the excluded tables that the source has dropped or renamed.
         only: See `RecoveryPlan.only`.
         version: Incremented whenever a statement may have changed a name or a definition.
     """
@@ -114,7 +117,7 @@ class Catalog:
         self.gone: set[Name] = set()
         self.version = 0
         self._expected: list[tuple[Name, Table]] = []
-        """Tables that were removed only by a skipped statement. The user expects to find them in the restored copy."""
+        """Tables that a skipped statement dropped or renamed. They are expected to remain in the restored copy."""
         self._selection = Selection(exclude=exclude)
         self._children: tuple[int, dict[Name, list[tuple[Table, ForeignKey]]]] = (-1, {})
 
@@ -127,11 +130,10 @@ class Catalog:
         return self._selection.table(*name) if name.table else self._selection.schema(name.schema)
 
     def find(self, name: Name) -> Table | None:
-        """Return the source's table with this name, adding an excluded table on first use.
+        """Look up a table on the source. An excluded table is added to the catalog when it is first looked up.
 
-        Returns None for a table that is unknown but not excluded, such as those in the mysql schema. Its events are
-        sent
-        unchanged, and the applier stops if the table does not exist.
+        Returns None if the table is neither known nor excluded, such as a table in the `mysql` schema. Events for such
+        a table are sent unchanged, and the applier stops if the table does not exist.
         """
         if name not in self.source and not self.wants(name):
             self.source[name] = Table(name, absence="the backup excludes it")
@@ -147,12 +149,12 @@ class Catalog:
         return table
 
     def follows(self, name: Name) -> bool:
-        """Return whether the source's table has the same name in the restored copy and still receives changes."""
+        """Return whether a source table has the same name in the restored copy and still receives changes there."""
         table = self.find(name)
         return table is None or (self.copy.get(name) is table and not table.frozen)
 
     def why_not_followed(self, name: Name) -> str:
-        """Return the reason why `follows` is false, as a clause for messages."""
+        """Return a message that explains why changes to a source table are not applied to the restored copy."""
         table = self.source[name]
         if self.copy.get(name) is table:
             return "an earlier change to it was left out"
@@ -160,7 +162,7 @@ class Catalog:
         return f"the copy has it as {other}" if other else table.absence
 
     def lost_parents(self, child: Table) -> list[Name]:
-        """Return the parent tables that are out of sync with the source for a reason other than being excluded."""
+        """Return the parent tables of `child` that are out of sync with the source, ignoring merely excluded ones."""
         parents = [key.parent for key in child.copy.foreign.values()] if child.copy else []
         return [
             parent
@@ -169,7 +171,7 @@ class Catalog:
         ]
 
     def provide_schema(self, schema: str) -> bool:
-        """Return whether the restored copy has a schema, creating an excluded schema for the duration of the replay."""
+        """Return whether a schema exists in the restored copy. An excluded schema is created on demand."""
         if schema not in self.schemas and schema not in OWN_SCHEMAS and not self.wants(Name(schema)):
             self.schemas[schema] = ""
             self.script.before.append(f"CREATE SCHEMA IF NOT EXISTS {Name(schema).sql}")
@@ -194,7 +196,7 @@ class Catalog:
         return self._children[1]
 
     def conflicts(self) -> Iterator[Conflict]:
-        """Yield the conflicts of included tables, under each name that they have on either server."""
+        """Yield the conflicts of all included tables. A table with different names on the two servers appears twice."""
         for name, table in [*self.source.items(), *self.copy.items(), *self._expected]:
             if table.cause and self.wants(name):
                 yield Conflict(f"{'view' if table.is_view else 'table'} {name}", table.cause)

@@ -18,7 +18,7 @@ MAX_GTID_CHARACTERS = 2000
 
 
 class TransactionRefused(StepError):
-    """The applier stopped at a transaction after applying all earlier ones. `number` is the server's error number."""
+    """The server rejected a transaction, after applying all earlier ones. `number` is the MySQL error number."""
 
     def __init__(self, gtid: str, number: int, detail: str) -> None:
         super().__init__(

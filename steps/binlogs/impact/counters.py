@@ -1,4 +1,4 @@
-"""Finds the highest AUTO_INCREMENT values in the archive, because a dropped or truncated table forgets its counter."""
+"""Finds the highest AUTO_INCREMENT values in the archive, to restore the counters of dropped or truncated tables."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ from steps.log import progress
 def highest_ids(
     plan: RecoveryPlan, keyring: Keyring | None, dump: RestorePlan, signed: Mapping[Name, bool], fold_case: bool
 ) -> dict[Name, int]:
-    """Return the highest value inserted under each name, from the plan's backup to the end of the archive.
+    """Return the highest AUTO_INCREMENT value inserted into each table between the backup and the end of the archive.
 
     Args:
-        dump: The whole backup, from which the position of each AUTO_INCREMENT column is tracked.
-        signed: The tables to look for, and whether that column is signed.
+        dump: The whole backup, which provides the initial table definitions.
+        signed: The tables to search for. The value is true if the table's AUTO_INCREMENT column is signed.
     """
     catalog = Catalog(plan.backup.exclude, Hints(), Script())
     statements = Statements(catalog, lambda _: True, fold_case)

@@ -17,7 +17,8 @@ Values = Mapping[str, bytes | None]
 def key_of(values: Values | None, columns: tuple[str, ...], label: tuple[str, ...] = ()) -> int | None:
     """Return a hash of a key's value, or None if a key part is NULL or not in the row image.
 
-    `label` replaces `columns` as the key's identity, so that a foreign key value can be compared with its parent's key.
+    The hash includes the key's column IDs, or `label` if it is given. Use the same label to get equal hashes for a
+    foreign key value and the parent key that it references.
     """
     parts = tuple(values.get(column) for column in columns) if values else ()
     return hash((label or columns, parts)) if parts and None not in parts else None
@@ -30,11 +31,11 @@ def keys_of(values: Values | None, keys: Iterable[tuple[str, ...]]) -> set[int]:
 
 @dataclass
 class RowDifferences:
-    """The row differences of one table. Keys are hashes of the stored bytes.
+    """The rows of one table that differ between the source and the restored copy. Keys are stored as hashes.
 
-    A row that exists on both servers can differ only through an omitted change, and the analysis sees all of those. A
-    row that exists only in the copy can be unknown, for example after a skipped TRUNCATE. It then matters only as a
-    duplicate key, which the applier reports, or as the child of a deleted parent.
+    A row that exists on both servers can differ only because a change was omitted, so all such rows are known. The keys
+    of rows that exist only in the copy may be unknown, for example after a skipped TRUNCATE. Such a row matters in only
+    two cases: it causes a duplicate key error, which the applier reports, or its parent row is deleted.
 
     Attributes:
         missing: Rows of the source that the copy lacks.

@@ -69,12 +69,15 @@ def _rewritten(event: Event, rewrite: Rewrite, in_transaction: bool, checksum_by
     if rewrite != OMIT:
         query = read_query(event, checksum_bytes)
         yield query.rewritten(rewrite.sql, checksum_bytes, check_foreign_keys=rewrite.check_foreign_keys)
-    elif not in_transaction:  # Consume the GTID with an empty transaction.
+    elif not in_transaction:  # Send an empty transaction instead, so that the replica still records the GTID.
         yield from (control_event(event, sql, checksum_bytes) for sql in ("BEGIN", "COMMIT"))
 
 
 def _as_statements(event: Event, table: _Mapped, omitted: set[int], checksum_bytes: int) -> Iterator[Event]:
-    """Yield a row event as complete statements with their own table maps, so that each can be omitted separately."""
+    """Yield a row event as self-contained statements, each with its own table map event.
+
+    This allows rows to be omitted without affecting the other events of the original statement.
+    """
     rule, map_event, layout = table.rule, table.event, table.layout
     if rule.omit:
         return

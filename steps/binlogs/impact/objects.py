@@ -22,7 +22,7 @@ class Existence:
         self._causes: dict[str, Cause] = {}
 
     def conflict(self, step: Step, subject: str, reason: str) -> None:
-        """Record that a transaction cannot be applied to an object. `reason` is appended to its GTID."""
+        """Record that a transaction cannot be applied to an object. The message is the GTID followed by `reason`."""
         self._causes.setdefault(subject, Cause(f"{step.gtid} {reason}")).add(step.gtid)
 
     def conflicts(self) -> Iterator[Conflict]:
@@ -52,7 +52,7 @@ class Existence:
         subject = program_subject(statement.kind, statement.names[0])
         if statement.verb == "DROP":
             self.dropped(subject, in_copy=not step.skipped)
-            # Add IF EXISTS, because a trigger's table may be excluded.
+            # Add IF EXISTS, because a trigger on an excluded table does not exist in the restored copy.
             return OMIT if step.skipped or problem else Rewrite(statement.if_exists)
         if statement.verb == "ALTER" and subject in self.only_in_source:
             problem = "it is not in the copy"
@@ -84,7 +84,7 @@ class Objects:
         if verb == "DROP":
             for table in [table for table in catalog.source if table.schema == name.schema]:
                 if (removed := catalog.remove(step, table)) and step.skipped:
-                    # The table's rows remain in the copy and still reference their parents.
+                    # The DROP is skipped, so the restored copy keeps rows that may reference other tables.
                     removed.rows.unknown_extra = True
             if not step.skipped:
                 catalog.copy = {table: found for table, found in catalog.copy.items() if table.schema != name.schema}
@@ -99,7 +99,7 @@ class Objects:
         if verb == "DROP":
             del catalog.schemas[name.schema]
         elif verb == "CREATE":
-            # An excluded schema may already have existed on the source, with a different character set.
+            # IF NOT EXISTS may have had no effect on an excluded schema, so its character set is unknown.
             certain = catalog.wants(name) or "IF" not in statement.modifiers
             catalog.schemas.setdefault(name.schema, charset if certain else "")
         elif charset:
@@ -111,7 +111,7 @@ class Objects:
     def program(self, step: Step, statement: Statement) -> Rewrite | None:
         """Analyze a statement that changes a procedure, function, event or library."""
         name = statement.names[0]
-        if not name.schema:  # A loadable function has no schema.
+        if not name.schema:  # Only loadable functions have no schema. Their statements are sent unchanged.
             return None
         new_name = statement.new_name if statement.kind == "EVENT" else None
         if not self._catalog.wants(Name(name.schema)):
@@ -153,7 +153,7 @@ class Objects:
         """Return CREATE TABLE or ALTER TABLE without the tablespaces and directories that the restored copy lacks."""
         body, replacements = statement.body.rest(), dict[Token, str]()
         if statement.verb == "CREATE":
-            body.group()  # TABLESPACE is not reserved, so it can be a column name.
+            body.group()  # Skip the column list, because TABLESPACE is not a reserved word and can be a column name.
         for clause in body.split():
             if clause.peek().word in _COLUMN_CLAUSES and clause.peek(1).word != "PARTITION":
                 continue

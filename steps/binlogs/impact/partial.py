@@ -19,7 +19,7 @@ from steps.dumps.server_schema import SYSTEM_SCHEMAS
 def narrowed(dump: RestorePlan, only: Collection[Name]) -> RestorePlan:
     """Return a restore plan that loads only the tables in `only`, or the whole dump if `only` is empty.
 
-    All schemas are created, because a table that is created later gets its schema's character set.
+    The plan still creates every schema, because tables created during the replay inherit their schema's character set.
     """
 
     def part(schema: SchemaPlan) -> SchemaPlan:
@@ -44,16 +44,17 @@ class Dependencies:
             self._keys[table].update(table.copy.foreign.values() if table.copy else ())
 
     def note_rows(self, event: Event, layout: TableMap) -> None:
-        """Record whether a row event is an update whose cascades are not in the binary log."""
+        """Record whether a row event is an update whose foreign key cascades are not logged."""
         if self._catalog.only and ROW_EVENTS[event.type] == "update" and layout.schema not in SYSTEM_SCHEMAS:
             self._unlogged_updates |= not flags_of(event) & CASCADES_LOGGED
 
     def lacking(self) -> set[Name]:
-        """Return the tables that must be added to `only`. The added tables may need further ones.
+        """Return the additional tables that the replay needs. These tables may in turn need further tables.
 
-        The result has the tables that a loaded table is derived from, and the foreign key parents of each table with a
-        conflict. If the binlog omits the cascades of any update, it also has the parents of all keys with an ON UPDATE
-        action. A cascade can pass through such a parent undetected, because the parent's own foreign keys are unknown.
+        A table is needed if a loaded table is derived from it, or if it is the foreign key parent of a table with a
+        conflict. If any update was logged without its cascades, the parent of every foreign key with an ON UPDATE
+        action is needed too. Otherwise a cascade through that parent would go unnoticed, because its own foreign keys
+        are unknown.
         """
         if not self._catalog.only:
             return set()

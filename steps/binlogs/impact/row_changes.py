@@ -37,7 +37,7 @@ class Change(NamedTuple):
 
 
 class Route(NamedTuple):
-    """Describes how to handle a table's row events. It is valid until the catalog changes.
+    """The decision on how to handle a table's row events. It remains valid until the catalog changes.
 
     Attributes:
         rule: The rule for sending the events.
@@ -59,7 +59,7 @@ class RowChanges:
         self._version = catalog.version
 
     def map_table(self, step: Step, layout: TableMap) -> Route:
-        """Record the rule for a table map event, and return the route for its row events."""
+        """Decide how to handle the row events that follow a table map event, and record that rule in the script."""
         if self._version != self._catalog.version:
             self._routes, self._version = {}, self._catalog.version
         if (route := self._routes.get(layout)) is None:
@@ -84,7 +84,8 @@ class RowChanges:
         if hidden_cascades and (step.skipped or route.misfit or (route.rule.unchecked and kind == "update")):
             self._record_cascades(step, name, kind, set())
         if route.misfit or (definition := described_by(table, layout)) is None:
-            if step.skipped:  # Record this even if the events are omitted, because the table may be renamed back.
+            # Record the difference even for a table that gets no events, because it may be renamed back later.
+            if step.skipped:
                 table.rows.unknown_missing = table.rows.unknown_extra = True
                 self._routes.clear()
             return
@@ -104,7 +105,10 @@ class RowChanges:
             self._routes.clear()
 
     def delete_rows(self, step: Step, event: Event, layout: TableMap) -> None:
-        """Record conflicts for tables that a delete may reach through excluded tables with unknown foreign keys."""
+        """Record a conflict for each table that a delete may cascade to through an excluded table.
+
+        The foreign keys of excluded tables are unknown, so such a cascade cannot be ruled out.
+        """
         if flags_of(event) & CASCADES_LOGGED or layout.schema in SYSTEM_SCHEMAS:
             return
         for child, parent in self._catalog.below_excluded():
@@ -135,7 +139,8 @@ class RowChanges:
     def _omit_event(self, step: Step, name: Name, table: Table, misfit: str) -> None:
         if not table.frozen:
             self._routes.clear()
-        if not table.replaces:  # If the table replaces another, skipping its CREATE statement resolves the conflict.
+        # If the table replaces another, the conflict was already recorded for its CREATE statement.
+        if not table.replaces:
             table.freeze(step.gtid, f"changes rows, but {misfit}")
         if (other := self._catalog.copy.get(name)) not in (None, table) and not table.replaces:
             other.conflict(step.gtid, "changes rows of another table that has this name at the source")
@@ -158,7 +163,7 @@ class RowChanges:
                 self._record_cascades(step, name, "delete" if deletes else "update", seen | {child})
 
     def _apply(self, step: Step, name: Name, table: Table, definition: Definition, change: Change) -> bool:
-        """Return whether a row change can be applied to the restored copy, and record any conflict."""
+        """Return whether a row change can be applied to the restored copy. Any conflict is recorded on the table."""
         rows, (before, after, changed) = table.rows, change
         key = key_of(before, definition.key)
         if before is not None and key in rows.missing:
@@ -211,6 +216,6 @@ def _referenced(parent: Table | None, foreign: ForeignKey) -> tuple[str, ...]:
 def _may_have_child(child: Table, parent_row: Values | None, columns: tuple[str, ...], foreign: ForeignKey) -> bool:
     """Return whether a child row that exists only in the restored copy may reference the parent row."""
     value = key_of(parent_row, columns, foreign.columns)
-    # Ignore cascades through this foreign key, because the affected rows' parents were already deleted.
+    # Ignore rows that this foreign key cascaded to earlier, because their parent rows are already deleted.
     unknown = child.rows.unknown_extra or child.rows.cascaded - {foreign.columns}
     return bool(unknown) or value in child.rows.only_in_copy or (not columns and child.rows.has_extra)

@@ -32,7 +32,7 @@ class RowRule:
         sources: For each column of the copy, its position on the source, or None. Empty if the columns are the same.
         added: The type code of each column that only the copy has, by its position.
         changes_only: Whether an update sets only the values that it changed.
-        always_set: Source positions that an update sets even with `changes_only`.
+        always_set: Positions of the source columns that an update sets even with `changes_only`.
         unchecked: Whether inserts and updates skip foreign key checks.
     """
 
@@ -59,14 +59,14 @@ OMIT = Rewrite()
 
 @dataclass
 class Cause:
-    """The first reason why an object differs from the source, and all conflicting transactions for that object."""
+    """The reason why an object first diverged from the source, and all transactions that conflict on that object."""
 
     reason: str
     gtids: list[Gtid] = field(default_factory=list)
     count: int = 0
 
     def add(self, gtid: Gtid) -> None:
-        """Count a transaction, ignoring consecutive duplicates."""
+        """Record a conflicting transaction, unless it is the same as the previous one."""
         if self.gtids[-1:] != [gtid]:
             self.count += 1
             self.gtids[MAX_LISTED - 1 :] = []
@@ -98,7 +98,7 @@ class Script:
             rows are rearranged.
         definitions: The definition of each table after the replay, or None if it is unknown. Views are not listed.
         triggers: The lowercase trigger names of each table after the replay.
-        lacking: Further tables that a plan with `only` needs for a correct result.
+        lacking: Tables that must be added to the plan's `only` for a correct result.
     """
 
     rules: dict[Name, list[tuple[Position, RowRule]]] = field(default_factory=dict)

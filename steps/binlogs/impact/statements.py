@@ -87,7 +87,7 @@ class Statements:
     def _define_table(
         self, step: Step, query: Query, statement: Statement, follow: Callable[..., Rewrite | None]
     ) -> Rewrite | None:
-        """Analyze CREATE or ALTER TABLE, which can name tablespaces and parent tables that the restored copy lacks."""
+        """Analyze CREATE or ALTER TABLE, which can refer to tablespaces and parent tables that the copy lacks."""
         if (sql := self._objects.without_unknown_places(statement)) != statement.sql:
             statement = parse(sql, query.schema, query.sql_mode, self._fold_case)
         result = follow(self._catalog, step, statement)
@@ -103,7 +103,8 @@ class Statements:
     def _is_about_temporary_table(self, query: Query, statement: Statement) -> bool:
         """Return whether a statement affects a temporary table.
 
-        A session with binlog_format=STATEMENT logs such DDL. Group Replication rejects all DML from such a session.
+        Such DDL is logged by sessions that use `binlog_format=STATEMENT`. Their DML never appears in the log, because
+        Group Replication rejects it.
         """
         names = [statement.table or name for name in statement.names]
         keys = {(query.thread, name) for name in names}
@@ -116,7 +117,7 @@ class Statements:
         if keys <= self._temporary and (new_name := statement.new_name):
             self._temporary = self._temporary - keys | {(query.thread, new_name)}
             return True
-        # A temporary table that was created before the backup is in neither `_temporary` nor the catalog.
+        # Assume that an unknown table is a temporary table that was created before the backup.
         return keys <= self._temporary or (names[0] not in self._catalog.source and names[0].schema != "mysql")
 
     def _record_refusal(self, step: Step, statement: Statement) -> None:

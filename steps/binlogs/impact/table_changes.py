@@ -53,7 +53,8 @@ def alter_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     old_keys, new_keys = _keys(before), _keys(table.source)
     if old_keys[:1] != new_keys[:1]:
         table.rows.lose_keys()
-    elif old_keys != new_keys:  # The values of the new keys are unknown for rows that differ between the servers.
+    elif old_keys != new_keys:
+        # A key was added or changed, and its values are unknown for the rows that differ between the servers.
         table.rows.unknown_extra |= table.rows.has_extra or bool(table.rows.changed)
     if _only_renames(statement):
         table.source = before
@@ -84,7 +85,8 @@ def _omit(catalog: Catalog, step: Step, name: Name, action: str) -> Rewrite:
 def _skip(table: Table, statement: Statement, before: Definition | None) -> None:
     """Record the differences that a skipped ALTER TABLE causes."""
     table.skipped_names |= _names_in(statement) or {""}
-    if before and table.source:  # A type conversion can lose data on the source, even if it is reverted later.
+    # Mark converted columns as different, because a conversion can lose data even if it is reverted later.
+    if before and table.source:
         old = {column.id: column.storage for column in before.columns}
         table.rows.changed_anywhere |= {
             column.id for column in table.source.columns if old.get(column.id) not in (None, column.storage)
@@ -118,7 +120,8 @@ def _drop_added_key(step: Step, table: Table, statement: Statement) -> Rewrite |
     drop = f"DROP PRIMARY KEY, DROP COLUMN {quoted(table.added_key)}, "
     replacements = {first: drop + statement.sql[first.start : first.end]}
     for clause in body.split():
-        if clause.accept("ALGORITHM", "LOCK"):  # Dropping a primary key can require a table copy.
+        # Reset ALGORITHM and LOCK to DEFAULT, because dropping a primary key can require a table copy.
+        if clause.accept("ALGORITHM", "LOCK"):
             clause.accept("=")
             replacements[clause.peek()] = "DEFAULT"
     if not table.ordered and definition.counter:
@@ -147,7 +150,7 @@ def _exchange(catalog: Catalog, step: Step, name: Name, other: Name) -> Rewrite 
 
 
 def _keys(definition: Definition | None) -> list[object]:
-    """Return the columns and storage formats that determine a table's key hashes, with the row's key first."""
+    """Return the columns and storage formats of each unique and foreign key. The key that identifies rows is first."""
     if definition is None:
         return []
     keys = [definition.key, *definition.unique.values(), *(foreign.columns for foreign in definition.foreign.values())]
@@ -176,7 +179,10 @@ def _names_in(statement: Statement) -> set[str]:
 
 
 def _names_used(statement: Statement) -> set[str]:
-    """Return the names that ALTER TABLE may refer to in keys, in expressions, or after a comma or AFTER."""
+    """Return the words of an ALTER TABLE statement that may be column names.
+
+    These are the words inside parentheses, and those that follow a comma or the keyword AFTER.
+    """
     names, depth, body = set(), 0, statement.body.rest()
     while body:
         previous, token = body.peek(-1), body.take()

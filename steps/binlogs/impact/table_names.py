@@ -20,7 +20,7 @@ def create_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite 
     """Analyze CREATE TABLE. Return None if the statement is sent unchanged."""
     name, body = statement.names[0], statement.body.rest()
     if "IF" in statement.modifiers and (name in catalog.source or (name not in catalog.gone and catalog.find(name))):
-        # An excluded table with this name may already have existed and had rows.
+        # CREATE TABLE IF NOT EXISTS may have had no effect, because an excluded table may have had this name.
         return None if name in catalog.copy else OMIT
     table = Table(step.position, absence="it was created under an excluded name")
     wanted = catalog.wants(name) or table.origin in catalog.hints.needed
@@ -58,7 +58,7 @@ def create_view(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     wanted = catalog.wants(name) or view.origin in catalog.hints.needed
     if (result := _add_table(catalog, step, name, view, wanted, problem)) or statement.verb != "ALTER":
         return result
-    # Use CREATE, because the ALTER may repair a broken view that the backup omitted.
+    # Replace ALTER with CREATE, because the view may have been broken and therefore omitted from the backup.
     return Rewrite(replace_tokens(statement.sql, {statement.body.tokens[0]: "CREATE"}))
 
 
@@ -71,20 +71,24 @@ def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
             and catalog.source[name].is_view != (statement.kind == "VIEW")
             and name in catalog.copy
         ):
-            dropped.append(name)  # With IF EXISTS, an object of the other kind causes only a warning.
+            # DROP TABLE IF EXISTS on a view, or DROP VIEW IF EXISTS on a table, causes only a warning.
+            dropped.append(name)
             continue
         table, in_copy = catalog.remove(step, name), catalog.copy.get(name)
         if step.skipped and in_copy:
-            in_copy.rows.unknown_extra = True  # The table's rows remain in the copy and still reference their parents.
+            # The DROP is skipped, so the restored copy keeps rows that may reference other tables.
+            in_copy.rows.unknown_extra = True
         if step.skipped or (in_copy is None and (table or not catalog.wants(name))):
             continue
-        if in_copy is table:  # Also true if the table is unknown on both servers.
+        # This also matches a table that is unknown on both servers, because both values are then None.
+        if in_copy is table:
             catalog.copy.pop(name, None)
             dropped.append(name)
         elif in_copy:
             in_copy.conflict(step.gtid, "drops another table that has this name at the source; the copy keeps its own")
     if dropped == statement.names:
-        return Rewrite(statement.if_exists) if statement.kind == "VIEW" else None  # Backups omit broken views.
+        # Add IF EXISTS to DROP VIEW, because backups omit broken views.
+        return Rewrite(statement.if_exists) if statement.kind == "VIEW" else None
     return Rewrite(f"DROP {statement.kind} IF EXISTS {', '.join(map(statement.written, dropped))}") if dropped else OMIT
 
 
@@ -129,7 +133,7 @@ def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool
 
 
 def forget_rows(catalog: Catalog, table: Table) -> None:
-    """Record that a table was emptied and its AUTO_INCREMENT counter was reset on the source only."""
+    """Record that a table was emptied on the source, but keeps its rows and AUTO_INCREMENT counter in the copy."""
     catalog.hints.counted.update([table.origin] if table.copy and table.copy.counter else [])
     table.rows = RowDifferences(unknown_extra=True, reserved=table.next_id)
 
@@ -173,7 +177,7 @@ def _is_dropped(catalog: Catalog, table: Table) -> bool:
 
 
 def _continue_table(catalog: Catalog, name: Name, table: Table, definition: Definition | None) -> None:
-    """Map a recreated source table to the old table that the restored copy still has, matching columns by name."""
+    """Map a table that was recreated on the source to the old table in the restored copy, by column name."""
     known = {column.name: column.id for column in table.copy.columns} if table.copy else {}
     if definition is not None:
         ids = {column.id: known.get(column.name, f"new{column.id}") for column in definition.columns}
@@ -198,7 +202,7 @@ def _rename_parent(child: Table, old: Name, new: Name) -> None:
 
 
 def _tables_in(view: Statement, catalog: Catalog) -> list[Name]:
-    """Return the known or excluded tables that a view's query may select from."""
+    """Return the tables that a view may select from, limited to known and excluded tables."""
     body, found = view.body.rest(), []
     tokens = body.tokens
     cte_names = {

@@ -93,6 +93,6 @@ def _read_account(body: Cursor) -> Account:
     if not body.accept("@"):
         return Account(user)
     host = body.take().value
-    while body.peek().word == ".":  # An unquoted IP address or domain name.
+    while body.peek().word == ".":  # An unquoted IP address or domain name consists of several tokens, so join them.
         host += body.take().value + body.take().value
     return Account(user, host.lower())

@@ -33,7 +33,7 @@ _TYPES = {
     254: ("CHAR", "CHARACTER", "NCHAR", "BINARY"),
     255: (*_GEOMETRIES, "MULTIPOINT", "MULTILINESTRING", "MULTIPOLYGON"),
 }
-"""The SQL types of each type code in a table map event."""
+"""The SQL type names that correspond to each type code of a table map event."""
 _CODES = {word: code for code, words in _TYPES.items() for word in words}
 _WIDTH_IS_COSMETIC = frozenset({1, 2, 3, 8, 9, 13})
 _WITH_CHARSET = frozenset({*_TEXTS, "VARCHAR", "VARCHARACTER", "CHAR", "CHARACTER"})
@@ -51,7 +51,7 @@ class Column:
         name: The name in lowercase.
         code: The type code in a table map event, or 0 for an unknown type.
         details: Length, ENUM or SET values, signedness and generation expression.
-        charset: The character set. None if the type has none, and empty if it is the table's unknown default.
+        charset: The character set. None for non-text types, and empty if the table's default applies but is unknown.
         constant_default: Whether the column has a default that is not an expression or the current time.
         computed_default: Whether the default is an expression or the current time.
         on_update: Whether the column has ON UPDATE CURRENT_TIMESTAMP.
@@ -75,7 +75,7 @@ class Column:
 
     @property
     def storage(self) -> tuple[object, ...]:
-        """A value that is equal for two columns if they store values in the same format."""
+        """The attributes that determine how the column's values are stored, for comparison with another column."""
         return self.code, self.details, self.charset, self.nullable
 
     @property

@@ -15,7 +15,10 @@ PRIMARY = "primary"
 _CONSTRAINTS = ("PRIMARY", "UNIQUE", "FOREIGN", "CHECK")
 _NOT_A_COLUMN = ("CONSTRAINT", *_CONSTRAINTS, "KEY", "INDEX", "FULLTEXT", "SPATIAL", "PARTITION")
 _GENERATED_NAME = re.compile(r".*_ibfk_(\d+)")
-"""A generated foreign key name. The server renames it with its table, so only the number identifies it."""
+"""Matches a foreign key name that the server generated.
+
+The server changes such a name when the table is renamed, so only the number identifies the key.
+"""
 
 
 @dataclass(frozen=True)
@@ -99,13 +102,16 @@ def _body(statement: Statement) -> Cursor:
 
 
 class _Builder:
-    """Applies clauses as the server does. Changes use the old column names, and positions and keys use the new ones."""
+    """Builds a table definition from the clauses of a statement, with the same rules as the server.
+
+    Clauses that modify a column refer to it by its old name. AFTER clauses and keys refer to it by its new name.
+    """
 
     def __init__(self, old: Definition, stamp: str) -> None:
         self.stamp, self.charset = stamp, old.charset
         self.existing = {column.name: column for column in old.columns}
         self.placed: list[tuple[Column, str | None]] = []
-        """New and moved columns, each with its predecessor's name. An empty name means FIRST, and None means last."""
+        """Added and moved columns, each with its position: the name after AFTER, "" for FIRST, or None for last."""
         self.unique, self.foreign = dict(old.unique), dict(old.foreign)
         self.new_unique: list[tuple[str, tuple[str, ...]]] = []
         self.new_foreign: list[tuple[str, ForeignKey]] = []
@@ -176,7 +182,7 @@ class _Builder:
         return Definition(tuple(columns), unique, self.foreign, self.charset)
 
     def _column(self, item: Cursor, column_id: str) -> Column:
-        """Read a column and record the keys that its definition declares."""
+        """Parse a column definition, and record any keys that it declares inline."""
         serial = item.peek(1).word == "SERIAL"
         column = read_column(item, column_id, self.charset)
         words = attribute_words(item)
@@ -224,14 +230,15 @@ class _Builder:
     def _set_default(self, clause: Cursor) -> None:
         clause.accept("COLUMN")
         name, verb = clause.take().value.lower(), clause.take().word
-        if clause.accept("DEFAULT") and name in self.existing:  # An unknown column is being added by this statement.
+        # Ignore a column that is not in `existing`, because this same statement adds it.
+        if clause.accept("DEFAULT") and name in self.existing:
             computed = clause.peek().word == "("
             constant = verb == "SET" and not computed and clause.peek().word != "NULL"
             self.existing[name] = replace(self.existing[name], constant_default=constant, computed_default=computed)
 
 
 def _key_parts(item: Cursor) -> tuple[str, ...]:
-    """Read the column names of a key. An expression is returned as an opening parenthesis."""
+    """Read the column names of a key. A key part that is an expression is returned as "("."""
     return tuple(part.peek().value.lower() for part in item.group().split())
 
 

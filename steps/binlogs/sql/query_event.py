@@ -24,7 +24,7 @@ _CODECS = {
     "eucjpms": "euc_jp",
     "ascii": "utf-8",
 }
-"""Python codecs for the MySQL character set names that Python does not know or interprets differently."""
+"""Maps MySQL character sets to Python codecs, if Python lacks the MySQL name or uses it for a different encoding."""
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,8 @@ class Query:
     def rewritten(self, sql: str, checksum_bytes: int, *, check_foreign_keys: bool = True) -> Event:
         """Return an event that runs another statement in the same session state."""
         prefix, flags_at = bytearray(self.prefix), _POST_HEADER.size + 1
-        if not check_foreign_keys and prefix[_POST_HEADER.size] == _FLAGS:  # The server writes the flags first.
+        # If the event has session flags, they are always its first status variable.
+        if not check_foreign_keys and prefix[_POST_HEADER.size] == _FLAGS:
             (flags,) = struct.unpack_from("<I", prefix, flags_at)
             struct.pack_into("<I", prefix, flags_at, flags | _NO_FOREIGN_KEY_CHECKS)
         return new_event(self.event, bytes(prefix) + sql.encode(self.encoding, "surrogateescape"), checksum_bytes)
@@ -79,7 +80,8 @@ def read_query(event: Event, checksum_bytes: int, *, whole: bool = True) -> Quer
     thread, _, schema_length, _, status_length = _POST_HEADER.unpack_from(body)
     schema_at = _POST_HEADER.size + status_length
     status, sql_at = _read_status(body[_POST_HEADER.size : schema_at]), schema_at + schema_length + 1
-    collations = status.get(_CHARSET, 0)  # Client, connection and server collations.
+    # This variable packs the client, connection and server collation IDs, 16 bits each.
+    collations = status.get(_CHARSET, 0)
     encoding = _encoding(_charset(collations & 0xFFFF))
     return Query(
         event=Event(event.data[: HEADER.size]),
@@ -100,7 +102,7 @@ def control_event(like: Event, sql: str, checksum_bytes: int) -> Event:
 
 
 def _read_status(data: bytes) -> dict[int, int]:
-    """Return the status variables up to the character set. The remaining variables are not needed."""
+    """Parse a query event's status variables, stopping after the character set. Later variables are not needed."""
     values, at = {}, 0
     while at < len(data) and (data[at] in _STATUS_BYTES or data[at] == _CATALOG):
         size = _STATUS_BYTES.get(data[at]) or 1 + data[at + 1]
@@ -120,5 +122,5 @@ def _charset(collation: int) -> str:
 def _encoding(charset: str) -> str:
     try:
         return codecs.lookup(_CODECS.get(charset, charset)).name
-    except LookupError:  # Python has no codec named utf8mb3, utf8mb4 or binary, and lacks a few other character sets.
+    except LookupError:  # Fall back to UTF-8 if Python has no such codec, as for utf8mb3, utf8mb4 and binary.
         return "utf-8"

@@ -48,12 +48,15 @@ class Statement:
 
     @property
     def if_exists(self) -> str:
-        """The text of a DROP statement, with IF EXISTS."""
+        """The text of this DROP statement, with IF EXISTS added if it is missing."""
         kind = next(token for token in self.body.tokens if token.word == self.kind)
         return self.sql if "IF" in self.modifiers else replace_tokens(self.sql, {kind: f"{self.kind} IF EXISTS"})
 
     def written(self, name: Name) -> str:
-        """Quote a name for SQL. The default schema is omitted, because the client's character set may not encode it."""
+        """Quote a name for SQL, omitting its schema if that is the default schema.
+
+        The statement's character set may be unable to represent the name of the default schema.
+        """
         return quoted(name.table) if name.schema == self.body.schema else name.sql
 
     @property

@@ -11,11 +11,11 @@ from steps.dumps.name_pattern import NamePattern, quote_if_needed
 from steps.mysql.connection import quoted
 
 ANSI_QUOTES, NO_BACKSLASH_ESCAPES = 1 << 2, 1 << 20
-"""The sql_mode bits that determine where a quoted string ends."""
+"""The `sql_mode` bits that determine where a quoted string ends."""
 
 
 class Name(NamedTuple):
-    """A table name. If `table` is empty it names a schema, and if both fields are empty it names nothing."""
+    """A qualified table name. For a schema, `table` is empty. Both fields are empty if there is no object."""
 
     schema: str = ""
     table: str = ""
@@ -63,7 +63,7 @@ def _pattern(sql_mode: int) -> re.Pattern[str]:
 
     escapes = not sql_mode & NO_BACKSLASH_ESCAPES
     texts = "|".join([text("'", escapes), text('"', escapes and not sql_mode & ANSI_QUOTES), text("`", False)])
-    # The content of a versioned comment is part of the statement.
+    # Skip only the delimiters of a versioned comment, because the server executes its content.
     comment = r"/\*!\d*|\*/|/\*.*?\*/|(?:--(?=\s|$)|\#)[^\n]*"
     return re.compile(rf"{comment}|({texts})|([\w$\x80-\uffff]+|\S)", re.DOTALL)
 
