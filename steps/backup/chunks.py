@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 MIN_ROW_BYTES = 16
-"""Lower bound for the estimated row size. The statistics of a new table report 0."""
+"""Lower bound for the estimated row size, needed because a new table's statistics report a size of 0."""
 
 
 @dataclass(frozen=True)

@@ -81,7 +81,10 @@ class Target(Protocol):
 
 
 class PrefixTarget:
-    """A bucket prefix. It must be outside the backups folder, so that the copy is not mistaken for a backup."""
+    """A destination under a prefix in the bucket.
+
+    The prefix must be outside the backups folder, so that the copy is not mistaken for a backup.
+    """
 
     def __init__(self, bucket: Bucket, prefix: str) -> None:
         if bucket.full_key(prefix).startswith(bucket.full_key(f"{FOLDER}/")):

@@ -36,7 +36,7 @@ LOCK_CHECK_SECONDS = 60.0
 """Keepalive interval for the connection that holds the instance lock."""
 
 MIN_CHUNK_BYTES = 4_000_000
-"""Minimum uncompressed chunk size when chunks are made smaller to keep all readers busy."""
+"""Lower limit on the uncompressed chunk size, which is reduced for small databases to keep all readers busy."""
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,9 @@ def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manife
 
 
 def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions, *, sealed: bool = False) -> Manifest:
-    """Write a dump under a prefix. It raises the same errors as `write_backup`.
+    """Write a dump under a bucket prefix.
+
+    In addition to the error below, this function raises the same errors as `write_backup`.
 
     Args:
         prefix: An unused key prefix, including the trailing slash.
@@ -114,9 +116,9 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
         writer = BackupWriter(bucket, prefix, bar.advance, cipher)
         try:
             if sealed:
-                # A cluster with the same name in another namespace may start a backup in the same second.
+                # Reserve the name, because a cluster in another namespace may generate the same backup name.
                 writer.claim(layout.INSTANCE_SQL)
-            if cipher:  # Pruning cannot read the namespace in an encrypted @.json.
+            if cipher:  # Record the namespace in a marker, because prune-backups cannot read an encrypted @.json.
                 writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps({NAMESPACE_FIELD: order.namespace}))
             _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()

@@ -12,7 +12,10 @@ FIXED_MIB = 116
 READER_MIB = 5
 """Measured memory per reader for row buffers, LuaJIT and zstd, excluding its upload."""
 PART_COPIES = 3
-"""Maximum copies of a part in memory: the growing buffer, the part being sent, and data that arrives meanwhile."""
+"""Maximum number of upload parts that one reader holds in memory.
+
+One is being filled, one is being sent, and the third covers the data that arrives in the meantime.
+"""
 MIN_PART_BYTES, MAX_PART_BYTES = 5 * MIB, 16 * MIB
 """Upload part size limits. S3 requires at least 5 MiB except for the last part. Parts over 16 MiB are no faster."""
 

@@ -168,13 +168,16 @@ def back_up(
     finally:
         _delete(kube, "secrets", secret_name(name))
     bucket.delete(f"{OPERATOR_REQUESTS}/{name}")
-    # The MySQLBackup is no longer needed, and finished Jobs would otherwise accumulate every night.
+    # Delete the MySQLBackup, because finished Jobs would otherwise accumulate with every nightly backup.
     _delete(kube, PLURAL, name)
     return manifest, time.monotonic() - started
 
 
 def _find_own(kube: Kube, request: OperatorBackupRequest) -> Object | None:
-    """Return the MySQLBackup from an earlier attempt of this run, unless it failed permanently."""
+    """Return the MySQLBackup that an earlier attempt of this run created, or None if it is missing or has failed.
+
+    A failed MySQLBackup is still returned if its Job will be retried.
+    """
     for obj in kube.all(PLURAL, f"{CLUSTER_LABEL}={request.cluster},app.kubernetes.io/managed-by=tiphys"):
         meta = obj["metadata"]
         own = request.workflow and (meta.get("annotations") or {}).get(mysqlbackup.WORKFLOW) == request.workflow

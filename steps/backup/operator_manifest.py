@@ -238,7 +238,7 @@ def check_dump(
 
 
 def _time(text: str) -> str:
-    """Convert a dump's timestamp to ISO 8601. It is in UTC, the time zone of the operator's pods."""
+    """Convert a dump's timestamp to ISO 8601, assuming UTC because the operator's pods run in UTC."""
     try:
         return datetime.strptime(text, "%Y-%m-%d %H:%M:%S").replace(tzinfo=UTC).isoformat(timespec="seconds")
     except ValueError:

@@ -100,8 +100,8 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
     except ObjectExists as error:
         raise Temporary(taken) from error
     try:
-        # A dump with the same name from another namespace reserves that name with a different placeholder file.
-        # Both writers can therefore get this far, and each must check for the other's file.
+        # A dump from another namespace may have reserved the same backup name with a different placeholder file.
+        # In that case both reservations succeed, so check that the folder contains no other file.
         if len(bucket.keys(prefix)) > 1:
             raise Temporary(taken)
         writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps({NAMESPACE_FIELD: options.namespace}))
@@ -161,7 +161,8 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
         with lock:
             bar.total = max(1, sum(state.estimate for state in recorder.stages.copy().values()))
             bar.advance(size)
-        if stage == Stage.FILE_COPY:  # Later stages are not throttled, as the donor then archives redo and delays DDL.
+        # Throttle only the file copy. In later stages the donor archives redo and delays DDL, so speed matters.
+        if stage == Stage.FILE_COPY:
             limiter.acquire(size)
 
     @contextmanager
@@ -199,7 +200,10 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
 
 
 def _release_donor(credentials: Credentials, options: PhysicalOptions, session_id: int) -> None:
-    """End the clone session through a new connection, because the monitoring session may have been interrupted."""
+    """Kill the clone session on the donor.
+
+    This opens a new connection, because the monitoring session may have been interrupted.
+    """
     try:
         with _dial(credentials, options) as connection:
             donor_session.end_session(connection, session_id, options.pod)

@@ -33,7 +33,7 @@ def release_donor(namespace: str, cluster: str) -> ReleaseDonorOutputs:
     for pod, address in server_addresses(kube.servers(cluster)).items():
         try:
             ended += bool(address) and release(address, credentials, pod)
-        except Temporary as error:  # A server that is down has no sessions, and the others must still be checked.
+        except Temporary as error:  # Continue with the next server. A server that is down has no sessions to end.
             log("clone-session-not-ended", server=pod, why=str(error))
     return ReleaseDonorOutputs(ended)
 
@@ -41,7 +41,7 @@ def release_donor(namespace: str, cluster: str) -> ReleaseDonorOutputs:
 def release(address: str, credentials: Credentials, pod: str) -> bool:
     """End an abandoned clone session on one server. Return whether there was one."""
     with session(address, SERVER_PORT, credentials, what=pod) as connection:
-        # If the backup pod's node was lost, the backup seems to be running until its monitoring session times out.
+        # Keep polling, because a backup whose node was lost looks active until its monitoring session times out.
         for _ in poll(MONITOR_TIMEOUT_SECONDS + 10, interval=0.5):
             if abandoned := abandoned_session(connection):
                 end_session(connection, abandoned, pod)

@@ -1,11 +1,11 @@
 """A consistent snapshot shared by several connections, taken without blocking clients.
 
 The instance backup lock blocks DDL and account changes but allows reads and writes. Each connection then starts a
-transaction with a consistent snapshot. If the server committed nothing in the meantime, all connections
-see the same data, and its GTID set is known. Otherwise they all try again. A gap between two commits is long enough.
+transaction with a consistent snapshot. If the server committed nothing in the meantime, all connections see the same
+data, and its GTID set is known. Otherwise they all try again. The pause between two commits is enough for this.
 
-The usual method, `FLUSH TABLES WITH READ LOCK`, makes every new statement on a table wait for the longest-running one,
-even after the lock request has timed out.
+`FLUSH TABLES WITH READ LOCK`, the usual method, is avoided. It makes every new statement on a table wait for the
+longest-running statement, even after the lock request has timed out.
 """
 
 from __future__ import annotations
@@ -27,22 +27,29 @@ from steps.mysql.connection import Credentials, query, session
 from steps.polling import poll
 
 LOCK_TIMEOUT_SECONDS = 30
-"""Default timeout for waiting on running DDL. It is also the timeout for a table that a client has locked."""
+"""Default timeout for waiting until running DDL ends. It also applies to waiting for a client's table lock."""
 BLOCKING_SECONDS = 1
 """Timeout per lock attempt. It is short because a waiting request blocks later ones."""
 GAP_SECONDS = 60.0
-"""Timeout for finding a gap between commits. The number of readers is halved after each twelfth of this time."""
+"""Timeout for finding a pause between commits in which all readers can start their snapshots.
+
+Each time a twelfth of the timeout passes without success, the number of readers is halved.
+"""
 READ_TIMEOUT_SECONDS = 1800.0
 IDLE_TIMEOUT_SECONDS = 900
 """Idle time after which the server closes the connection that holds the instance lock.
 
-Without it, losing the step's node would block DDL, and with it a secondary's applier, until TCP keepalive expires after
-two hours. The value is longer than all retries of a failing S3 write.
+If the step's node is lost, this timeout releases the lock. Otherwise the lock would block DDL, and therefore a
+secondary's applier, until TCP keepalive expires after two hours. The timeout is longer than all retries of a failing S3
+write combined.
 """
 
 
 class ServerBusy(Temporary):
-    """DDL or commits prevented a snapshot. `reason` is the message without the backup-specific advice."""
+    """No snapshot could be taken because of running DDL or frequent commits.
+
+    `reason` holds the error message without the backup-specific advice.
+    """
 
     def __init__(self, reason: str, advice: str = "") -> None:
         super().__init__(reason + advice)
@@ -138,7 +145,7 @@ def take_snapshot(
         control = connect()
         workers = [connect() for _ in range(readers)]
         for worker in workers:
-            # At any other level, the server ignores WITH CONSISTENT SNAPSHOT and only gives a warning.
+            # Use REPEATABLE READ, because at other isolation levels WITH CONSISTENT SNAPSHOT is ignored.
             query(worker, "SET SESSION transaction_isolation = 'REPEATABLE-READ'")
         query(control, f"SET SESSION wait_timeout = {IDLE_TIMEOUT_SECONDS}, information_schema_stats_expiry = 0")
         uuid, version, hostname, user, partial_revokes = query(
@@ -203,7 +210,7 @@ def _begin_between_commits(control: Any, workers: list[Any], what: str, *, exact
                     reason=f"{what} commits too frequently to synchronize more connections",
                 )
             before = _read_log_status(control)
-            # A transaction owns its GTID from before it is written to the binary log until it is committed.
+            # If `gtid_owned` is empty, every transaction in the binary log has also been committed.
             if exact or not query(control, "SELECT @@global.gtid_owned")[0][0]:
                 list(pool.map(_begin, workers))
                 if _read_log_status(control) == before:
@@ -226,7 +233,7 @@ def _lock_instance(control: Any, timeout: float, what: str) -> None:
     for _ in poll(timeout, interval=BLOCKING_SECONDS):
         try:
             query(control, "LOCK INSTANCE FOR BACKUP")
-            # This connection also samples stored generated columns, which may have to wait for a client's LOCK TABLES.
+            # Raise the timeout again, because sampling generated columns may wait for a client's LOCK TABLES.
             query(control, f"SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS}")
             return
         except mysql.connector.Error as error:

@@ -18,7 +18,7 @@ from steps.dumps.row_reader import TableSource
 from steps.mysql.connection import query, quoted
 
 MIN_TRUSTED_ROWS = 1000
-"""Row estimates below this are not trusted, because the statistics of a newly filled table report 0."""
+"""Smallest row estimate that is trusted. The statistics of a newly filled table can report 0 rows."""
 
 
 def split_table(
@@ -43,7 +43,7 @@ def split_table(
 
 
 def can_split(source: TableSource) -> bool:
-    """Return whether a table can be split into key ranges. If not, one reader reads all of it."""
+    """Return whether a table can be split into key ranges to be read in parallel."""
     return bool(source.key) and can_split_by(source.key[0])
 
 
@@ -60,7 +60,7 @@ def _split_by_integers(
         return KeyRange((piece.low,), (piece.high,), partition=source.partition)
 
     def estimate(piece: IntegerRange) -> int:
-        # The traditional EXPLAIN format has a row estimate column. Forcing an index would disable the estimate.
+        # Read the row estimate from EXPLAIN. FORCE INDEX is not used, because it would disable the estimate.
         sql = f"EXPLAIN FORMAT=TRADITIONAL SELECT 1 FROM {source.name}{source.where(keys_of(piece))}"
         return int(query(connection, sql)[0][9] or 0)
 

@@ -288,7 +288,7 @@ def back_up(
         cluster_spec=cluster_spec,
     )
     with (
-        # Without a lease, pruning treats a backup as abandoned if it gets no new object for a day.
+        # Hold a lease, or prune-backups would treat the backup as abandoned after a day without a new object.
         read_lease(bucket, name),
         take_snapshot(
             source.address, SERVER_PORT, credentials, budget.readers, what=source.pod, lock_timeout=lock_timeout

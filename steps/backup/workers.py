@@ -51,7 +51,10 @@ Task = TableTask | ChunkTask
 
 
 class TaskQueue:
-    """A thread-safe priority queue in which table tasks can add chunk tasks. `stopped` is set if a thread fails."""
+    """A thread-safe priority queue of table tasks and the chunk tasks that they are split into.
+
+    `stopped` is set if a thread fails.
+    """
 
     def __init__(self, tasks: list[TableTask]) -> None:
         self._sequence = count()
@@ -68,7 +71,7 @@ class TaskQueue:
             self._changed.notify()
 
     def take(self) -> Task | None:
-        """Return the largest task, or None if all are done or a thread has failed.
+        """Return the largest pending task, or None if all tasks are done or a thread has failed.
 
         After taking a `TableTask`, the caller must call `cut`.
         """

@@ -63,13 +63,16 @@ class BackupWriter:
         self._record(name, File(len(content), hashlib.sha256(content).hexdigest()))
 
     def mark(self, key: str, content: bytes) -> None:
-        """Write an unencrypted object outside the backup's folder that exists only while the backup is unfinished."""
+        """Write a marker object that shows the backup is unfinished.
+
+        The marker is unencrypted and is stored outside the backup's folder.
+        """
         self._marker = key
         self.bucket.put(key, content)
 
     def unmark(self) -> None:
         if self._marker:
-            with suppress(StepError):  # A marker without an unfinished backup has no effect.
+            with suppress(StepError):  # A leftover marker is harmless, so ignore a failure to delete it.
                 self.bucket.delete(self._marker)
 
     def chunk(self, chunk: Chunk, blocks: Iterable[Block], keys: KeyRange | None = None) -> None:
@@ -150,7 +153,7 @@ class BackupWriter:
             try:
                 self.bucket.delete(self.prefix + name)
             except StepError as error:
-                # Stop here, because each remaining file would probably fail just as slowly.
+                # Stop after the first failure, because each remaining file would probably fail just as slowly.
                 log("files-not-removed", prefix=self.prefix, files=len(names) - done, reason=str(error))
                 return
         self.unmark()
@@ -181,7 +184,7 @@ class _ChunkStream:
         return self.index.length
 
     def end_row(self, block: Block) -> Block:
-        """Write the part of a block that completes the current row, and return the rest.
+        """Write the start of `block` up to the end of the current row, and return the remainder.
 
         Afterwards, `whole` is true if the row is complete.
         """

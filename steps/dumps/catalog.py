@@ -98,7 +98,7 @@ class Backup:
 
     @property
     def verdict(self) -> str:
-        """The latest verification's verdict on the backup itself: PASS, FAIL, or empty if it is inconclusive."""
+        """The latest verification's result for the backup's integrity: PASS, FAIL, or empty if inconclusive."""
         verification = self.verification
         if (
             verification is None
@@ -154,9 +154,10 @@ class Catalog:
         return [backup for backup in self.backups if (backup.cluster, backup.namespace) == (cluster, namespace)]
 
     def latest(self, cluster: str, namespace: str, *, physical: bool = False) -> list[Backup]:
-        """Return a cluster's candidates for `latest`. Backups with `include` count only if there are no others.
+        """Return the backups of a cluster that `backup=latest` may choose from.
 
-        Physical backups count only if `physical` is true.
+        Backups made with `include` are returned only if there are no others. Physical backups are returned only if
+        `physical` is true.
         """
         backups = [backup for backup in self.of(cluster, namespace) if physical or not backup.physical]
         return [backup for backup in backups if not backup.include] or backups
@@ -198,15 +199,18 @@ def read_catalog(bucket: Bucket, *, leftovers: bool = True) -> Catalog:
 def _read_manifests(
     layer: Bucket, pool: ThreadPoolExecutor, names: Sequence[str], is_fatal: Callable[[StepError], bool]
 ) -> tuple[list[Backup], dict[str, str], list[str]]:
-    """Return the finished backups, the errors for unreadable backups, and the names of backups without a manifest.
+    """Read the manifests of the named backups.
 
     If no manifest is readable and `is_fatal` is true for every error, the first error is raised.
+
+    The result has three parts: the finished backups, the error for each unreadable backup, and the names of the backups
+    that have no manifest.
     """
     heads = dict(zip(names, pool.map(lambda name: _head_or_error(layer, name), names), strict=True))
     documents = {name: head for name, head in heads.items() if isinstance(head, dict)}
     errors = {name: head for name, head in heads.items() if isinstance(head, StepError)}
     if errors and not documents and all(map(is_fatal, errors.values())):
-        raise next(iter(errors.values()))  # The credentials lack a permission.
+        raise next(iter(errors.values()))  # No manifest is readable, so the credentials lack a permission.
     backups, unreadable = [], {name: str(error) for name, error in errors.items()}
     for name, document in documents.items():
         try:
@@ -230,7 +234,10 @@ def _verified(backups: list[Backup], verifications: Mapping[str, Verification], 
 def _verified_unprefixed(
     bucket: Bucket, layer: Bucket, backups: list[Backup], newer: Mapping[str, Verification], refused: set[str]
 ) -> list[Backup]:
-    """Add verification results to unprefixed backups. The results may be stored with or without the bucket's prefix."""
+    """Attach verification results to backups that are stored outside the bucket's prefix.
+
+    The results themselves may be stored inside or outside the prefix.
+    """
     backups = [replace(backup, unprefixed=True) for backup in backups]
     with bucket.tolerating_denial(layer):
         older = read_verifications(layer, refused) if backups else {}

@@ -19,7 +19,10 @@ SUFFIX = ".idx"
 
 
 def chunk_length(file: str, index: bytes) -> int:
-    """Return a chunk's uncompressed length from its index or the end of it. Raise InvalidDump for an invalid index."""
+    """Return a chunk's uncompressed length, which is the last entry of its index file.
+
+    `index` may be just the tail of the file. Raise InvalidDump if its length is invalid.
+    """
     if not index or len(index) % ENTRY:
         raise InvalidDump(f"{file} has {len(index)} bytes, expected a multiple of {ENTRY}. The dump is damaged.")
     return int.from_bytes(index[-ENTRY:], "big")
@@ -37,7 +40,7 @@ class ChunkIndex:
         """Add the next block of row data, which may end in the middle of a row."""
         begin, self.length = self.length, self.length + len(rows)
         while self.length >= self._next:
-            # A row may cross the MiB boundary in an earlier block and end in this one.
+            # The offset is 0 if the row crossed the MiB boundary in an earlier block.
             offset = max(0, self._next - begin - 1)
             newline = bytes(rows[offset:]).find(b"\n")
             if newline < 0:

@@ -60,7 +60,10 @@ COLUMN_PARTS = (
     "column_name, data_type, is_nullable = 'YES', generation_expression <> ''"
     " AND extra NOT LIKE '%%DEFAULT_GENERATED%%', COALESCE(character_set_name, ''), column_type"
 )
-"""The select list on information_schema.columns for `parse_columns`. Expression defaults are not generated columns."""
+"""The select list of an `information_schema.columns` query whose rows `parse_columns` can parse.
+
+A column whose default value is an expression is not reported as generated.
+"""
 
 COLUMNS_SQL = (
     f"SELECT {COLUMN_PARTS} FROM information_schema.columns"
@@ -135,15 +138,15 @@ class Column:
             # The server prints a FLOAT with 6 digits. Use full precision if that would change the value.
             value = f"CONCAT(IF(CAST(CONCAT({name}) AS FLOAT) = {name}, {name}, CAST({name} AS DOUBLE)))"
         if self.max_value:
-            # Rounding can put the stored value above the column's maximum, which the server would reject on load.
+            # Clamp the value. Rounding can store a value above the column's maximum, which would fail to load.
             largest = f"CONCAT(IF({name} < 0, '-', ''), '{self.max_value}')"
             return f"IF(ABS({name}) > {self.max_value}, {largest}, CONCAT({value}))"
         if kind == "enum":
-            # The ENUM error value has index 0 and reads as '', which may also be a permitted value.
+            # Write the ENUM error value as index 0, because its text ('') may also be a permitted value.
             return f"IF({name} = 0, {self._zero}, {value})"
         if kind == "set" and "" in self.labels:
-            # A SET member that is the empty string is invisible in the text form, so write the numeric value instead.
-            # Padding to 20 digits avoids a clash with a member's name and suits any character width.
+            # Write the SET as a number if it contains the empty string, which the text form would not show.
+            # Pad the number to 20 digits, so that it cannot match a SET member and suits any character width.
             number = f"CAST({name} AS UNSIGNED)"
             digits = f"LPAD({number}, 20, '0')"
             written = f"CAST({digits} AS BINARY)" if self.encoded else digits
@@ -152,9 +155,9 @@ class Column:
 
     @property
     def _zero(self) -> str:
-        """A literal that LOAD DATA reads as ENUM index 0, using a run of zeros that is not a permitted value."""
+        """A literal that LOAD DATA reads as ENUM index 0: a string of zeros that is not one of the ENUM's values."""
         if self.encoded:
-            # The length must be a multiple of the character width, or the server converts the bytes to characters.
+            # Use four digits, because the server converts a binary string unless it is a whole number of characters.
             return "_binary'0000'"
         return next((f"'{'0' * digits}'" for digits in range(1, 6) if "0" * digits not in self.labels), "''")
 

@@ -24,7 +24,10 @@ def _skipped(single: str, double: str) -> re.Pattern[str]:
 
 _SKIPPED = _skipped(_SINGLE, _DOUBLE)
 _BY_MODE = {"ANSI_QUOTES": _skipped(_SINGLE, '"[^"]*"'), "NO_BACKSLASH_ESCAPES": _skipped("'[^']*'", '"[^"]*"')}
-"""Patterns for literals and comments under each SQL mode. If both modes are set, the second takes precedence."""
+"""Regular expressions that match literals and comments, by SQL mode.
+
+If both modes are set, NO_BACKSLASH_ESCAPES takes precedence.
+"""
 _MODE = re.compile(r"(?:/\*!\d*\s*)?SET\s+(?:SESSION\s+)?sql_mode\s*=\s*(.*)", re.IGNORECASE | re.DOTALL)
 _DELIMITER = re.compile(r"[ \t]*DELIMITER[ \t]+(\S+)[^\n]*(?:\n|\Z)", re.IGNORECASE)
 _BEGIN = re.compile(r"-- begin ([a-z ]+?) (['`\"].*)")
@@ -82,7 +85,7 @@ def statements(text: str) -> Iterator[Statement]:
         if skipped := mode.match(text, position):
             token = skipped.group()
             if delimiter != ";" and skipped.lastgroup == "comment" and _AFTER_PROGRAM.match(text, skipped.end()):
-                # If a routine's last line ends with a comment, dumps still append the delimiter to that line.
+                # Dumps append the delimiter to a routine's last line even if it ends in a comment, so split it off.
                 token = token.removesuffix(delimiter)
             parts.append(token)
             position += len(token)
@@ -95,7 +98,10 @@ def statements(text: str) -> Iterator[Statement]:
 
 
 def _mode(value: str) -> re.Pattern[str]:
-    """Return the literal pattern for an sql_mode value. A mode restored from a variable is treated as the default."""
+    """Return the regular expression that matches literals and comments under the given `sql_mode`.
+
+    If the mode is set from a variable, the default mode is assumed.
+    """
     return next((pattern for name, pattern in reversed(_BY_MODE.items()) if name in value.upper()), _SKIPPED)
 
 
@@ -147,7 +153,7 @@ def table_shape(sql: str) -> TableShape:
     for line in bare.splitlines()[1:]:
         if column := _COLUMN.match(line):
             definition = column.group(2)
-            # Group Replication does not accept a unique key on a virtual column.
+            # Skip virtual columns, because Group Replication cannot use their unique keys as a primary key.
             if "NOT NULL" in definition and " VIRTUAL" not in definition:
                 not_null.add(column.group(1))
             primary = primary or " PRIMARY KEY" in definition
@@ -188,7 +194,10 @@ def _strip_literals(sql: str) -> str:
 
 
 def computed_parts(sql: str) -> frozenset[str]:
-    """Return a table's generated columns, plus "" if a key, check constraint or partitioning uses an expression."""
+    """Return the names of a table's generated columns.
+
+    The set also contains an empty string if an index, a check constraint or the partitioning uses an expression.
+    """
     columns = frozenset(map(unquoted, _GENERATED.findall(_strip_literals(sql))))
     return columns | {""} if _EXPRESSION.search(blank_quoted(sql)) else columns
 

@@ -123,7 +123,7 @@ def view_placeholder(connection: Any, header: Header, schema: str, name: str) ->
 
 def view(connection: Any, header: Header, schema: str, name: str) -> str:
     """Return the content of ``S@V.sql``, which creates a view."""
-    # The server omits the default schema from names, so the view can be loaded into a different schema.
+    # After USE, the server omits this schema from the view's definition, so it can be loaded into another schema.
     query(connection, f"USE {quoted(schema)}")
     row = _show_create(connection, f"SHOW CREATE VIEW {quoted(name)}")
     saved = [
@@ -133,7 +133,7 @@ def view(connection: Any, header: Header, schema: str, name: str) -> str:
     ]
     drop = f"/*!50001 DROP VIEW IF EXISTS {quoted(name)}*/;\n"
     save = "".join(f"/*!50001 SET @{short:<24} = @@{long} */;\n" for short, long in saved)
-    # Use this file's encoding, regardless of the view's original encoding.
+    # Declare utf8mb4, the encoding of this file, regardless of the character set that the view was created with.
     values = ["utf8mb4", "utf8mb4", row["collation_connection"]]
     apply = "".join(f"/*!50001 SET {long:<25} = {value} */;\n" for (_, long), value in zip(saved, values, strict=True))
     restore = "".join(f"/*!50001 SET {long:<25} = @{short} */;\n" for short, long in saved)
@@ -152,7 +152,7 @@ _VARIABLES = (
 
 def _session_settings(connection: Any, schema: str, row: Mapping[str, str], end: str) -> tuple[str, str]:
     """Return the SQL that sets a stored program's session variables, and the SQL that restores them."""
-    # The stored program is written in this file's encoding, regardless of its original encoding.
+    # Declare utf8mb4, the encoding of this file, regardless of the character set that the program was created with.
     values = {"character_set_client": "utf8mb4", "character_set_results": "utf8mb4"}
     values["collation_connection"] = row["collation_connection"]
     before = "".join(f"/*!50003 SET @{saved} = @@{name} */ {end}\n" for saved, name in _VARIABLES)
@@ -163,7 +163,7 @@ def _session_settings(connection: Any, schema: str, row: Mapping[str, str], end:
             before += f"/*!50003 SET @{saved} = @@{name} */ {end}\n"
             before += f"/*!50003 SET {name:<21} = '{row[name]}' */ {end}\n"
             after = f"/*!50003 SET {name:<21} = @{saved.strip()} */ {end}\n" + after
-    # Parameters and variables have the collation that the schema had when the program was created.
+    # Recreate the program under the schema's original collation, which its parameters and variables inherit.
     original, current = row["Database Collation"], _text(query(connection, "SELECT @@collation_database")[0][0])
     if original != current:
         before = f"{_alter_collation(schema, original)} {end}\n{before}"
@@ -181,7 +181,7 @@ _ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", "\r": r"\r", "\0": r"\0"})
 def _show_program(connection: Any, kind: str, name: str) -> dict[str, str]:
     """Run SHOW CREATE for a library, event or routine in the default schema.
 
-    The server writes the COMMENT with backslash escapes even under NO_BACKSLASH_ESCAPES, so they are removed here.
+    The server adds backslash escapes to the COMMENT clause even under NO_BACKSLASH_ESCAPES. This function removes them.
     """
     row = _show_create(connection, f"SHOW CREATE {kind.upper()} {quoted(name)}")
     if "NO_BACKSLASH_ESCAPES" in row["sql_mode"]:
@@ -199,7 +199,7 @@ def _definition(row: Mapping[str, str], key: str, description: str) -> str:
         raise StepError(
             f"This user cannot read the definition of {description}. Grant it SHOW_ROUTINE, EVENT and TRIGGER."
         )
-    # A comment on the last line would hide the delimiter from other loaders.
+    # Add a newline if the last line may end in a comment, which would hide the delimiter from other loaders.
     last_line = row[key].rpartition("\n")[2]
     return row[key] + ("\n" if "--" in last_line or "#" in last_line else "")
 
@@ -277,13 +277,13 @@ def _events(connection: Any, schema: str, names: Sequence[str], enabled: frozens
         body = _definition(row, "Create Event", f"event {schema}.{event}")
         body = body.replace(" EVENT ", " EVENT IF NOT EXISTS ", 1)
         if event in enabled:
-            # Events are disabled on a secondary, but must run on the restored primary.
+            # A secondary shows every event as disabled, so write the status that the event has on the primary.
             body = body.replace(" DISABLE ON REPLICA ", " ENABLE ", 1)
         before, after = _session_settings(connection, schema, row, ";;")
         full = f"event {quoted(schema)}.{quoted(event)}"
         text += (
             f"\n-- begin {full}\n/*!50106 DROP EVENT IF EXISTS {quoted(event)} */"
-            # The previous event's delimiter is still in effect.
+            # After the first event, the delimiter is already `;;`.
             f"{';;' if number else ';'}\nDELIMITER ;;\n{before}/*!50106 {body} */ ;;\n{after}-- end {full}\n"
         )
     return text + "\nDELIMITER ;\n/*!50106 SET TIME_ZONE= @save_time_zone */ ;\n"
@@ -345,7 +345,10 @@ def users(connection: Any, header: Header, accounts: list[tuple[str, str]]) -> s
 
 
 def _with_attribute(connection: Any, account: tuple[str, str], created: str) -> str:
-    """Return CREATE USER with the account's exact attributes. SHOW CREATE USER replaces emoji with question marks."""
+    """Return a CREATE USER statement with the account's ATTRIBUTE clause corrected.
+
+    SHOW CREATE USER replaces emoji in that clause with question marks.
+    """
     rows = query(
         connection,
         "SELECT CAST(attribute AS CHAR) FROM information_schema.user_attributes WHERE user = %s AND host = %s",

@@ -253,7 +253,7 @@ class FileEncryptor:
         parts, self._head = [self._head], b""
         content = self._pending + content
         view, start = memoryview(content), 0
-        # Full segments are emitted immediately, so the last segment may be empty.
+        # Emit each segment as soon as it is full. As a result, the last segment may be empty.
         while len(content) - start >= SEGMENT:
             parts.append(self._encrypt_segment(view[start : start + SEGMENT], False))
             start += SEGMENT
@@ -326,7 +326,7 @@ class DecryptingStream:
                 "Restore from a different backup."
             ) from None
         self._number += 1
-        # Set this only after authentication, so that a read after an error never looks like the end of the file.
+        # Set this flag only after authentication, so that a read after an error cannot look like end of file.
         self._ended = last
         return plaintext
 

@@ -21,7 +21,7 @@ def head_of(content: bytes) -> dict[str, Any]:
                 break
             value, end = decoder.raw_decode(text, _skip_whitespace(text, position + 1))
             position = _skip_whitespace(text, end)
-            # A number at the very end of the text may be truncated.
+            # Accept a value only if a separator follows it, because a number at the end may be cut off.
             if text[position] not in ",}":
                 break
             fields[str(key)] = value

@@ -78,7 +78,7 @@ class KeyRange:
         """Return the SQL condition on the leading key columns, or an empty string if the range is unbounded."""
         parts = []
         if self.low and self.high:
-            # This condition is redundant, but it lets the optimizer use a single index range scan.
+            # This condition is logically redundant, but it lets the optimizer use a single index range scan.
             first, last = literal(columns[0], self.low[0]), literal(columns[0], self.high[0])
             parts.append(f"{quoted(columns[0].name)} BETWEEN {first} AND {last}")
         if self.low and not (self.high and len(self.low) == 1):
@@ -114,7 +114,10 @@ class KeyRange:
 
 
 def _compare_key(columns: Sequence[Column], values: tuple[Value, ...], sign: str, inclusive: bool) -> str:
-    """Expand a comparison of (a, b, ...) with values, because the server uses no index for row comparisons."""
+    """Return SQL that compares a composite key with `values`, one column at a time.
+
+    A row comparison such as ``(a, b) > (1, 2)`` is avoided, because the server would not use the index for it.
+    """
     name, value = quoted(columns[0].name), literal(columns[0], values[0])
     if len(values) == 1:
         return f"{name} {sign}{'=' if inclusive else ''} {value}"

@@ -39,14 +39,14 @@ FOLDER = "backups"
 INSTANCE, INSTANCE_SQL, POST_SQL, USERS_SQL, DONE = "@.json", "@.sql", "@.post.sql", "@.users.sql", "@.done.json"
 EXTENSION = "tsv.zst"
 MAX_BASENAME_BYTES = 225
-"""Maximum length of a base name. With its suffix, it must fit the 255-byte limit of file-based S3 servers."""
+"""Maximum length of a base name. File-based S3 servers limit the full file name, with its suffix, to 255 bytes."""
 
 MULTIFILE = "multifile_schema_ddl"
 """The capability required by a dump with libraries (``modules/util/dump/capability.cc`` in MySQL Shell 9.3)."""
 SEPARATE_FILES = ("libraries", "events", "routines")
 """Object types that have their own files beside ``S.sql`` in a multifile dump, in creation order."""
 _RESERVED_SUFFIXES = (".pre", ".triggers", *(f".{kind}" for kind in SEPARATE_FILES))
-"""Suffixes that a base name must not have, because its files would collide with those of another object."""
+"""Suffixes that a base name must not end with, because its file names would collide with another object's."""
 
 _PLAIN = re.compile(r"[A-Za-z0-9._~-]")
 _CHUNK = re.compile(r"(?P<base>.+?)@(?P<last>@?)(?P<number>\d+)\.tsv\.zst")
@@ -86,14 +86,14 @@ class BaseNames:
     """Allocates escaped, unique base names of at most MAX_BASENAME_BYTES."""
 
     def __init__(self) -> None:
-        # Reserved, because the metadata file of a schema with this name would be tiphys.json.
+        # Reserve "tiphys", because a schema with this base name would overwrite the manifest, tiphys.json.
         self._used: set[str] = {"tiphys"}
         self._counter = 0
 
     def of(self, *names: str) -> str:
         """Return the base name of a schema, a table (schema, table) or a partition (schema, table, partition)."""
         base = "@".join(escape(name) for name in names)
-        # Names that differ only in case collide on case-insensitive file systems.
+        # Compare in lower case, because names that differ only in case collide on some file systems.
         while (
             len(base.encode()) > MAX_BASENAME_BYTES
             or base.lower() in self._used
@@ -323,7 +323,7 @@ class Table:
             partitions=list(document.get("partitions") or []),
             basenames=dict(document.get("basenames") or {}),
             charset=str(options.get("defaultCharacterSet") or "utf8mb4"),
-            # Share one dict to save memory, because a dump may have tens of thousands of tables.
+            # Share one dict between tables to save memory, because a dump may have tens of thousands of tables.
             dialect=_DIALECT if dialect == _DIALECT else dialect,
             histograms=[
                 Histogram(str(item["column"]), int(item["buckets"]), bool(item.get("autoUpdate", False)))

@@ -25,7 +25,10 @@ from steps.s3.inventory import list_objects
 FOLDER = "readers"
 RENEW_SECONDS = 60.0
 EXPIRES_AFTER = timedelta(hours=1)
-"""Time after which an unrenewed lease expires. This covers readers that were killed or kept their lease on exit."""
+"""Time after which a lease expires unless it is renewed.
+
+Expiry releases the leases of readers that were killed or that deliberately kept their lease on exit.
+"""
 
 
 @contextmanager
@@ -64,7 +67,7 @@ def read_lease(
     try:
         yield
     except BaseException:
-        lingers = False  # The run ends here, or Argo retries the step, which takes a new lease.
+        lingers = False  # Do not keep the lease after a failure. If Argo retries the step, it takes a new one.
         raise
     finally:
         ended.set()

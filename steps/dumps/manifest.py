@@ -17,12 +17,15 @@ MANIFEST = "tiphys.json"
 FORMAT = 2
 """The highest supported manifest format of a dump.
 
-Backups without libraries are still written as format 1. Backups with libraries need format 2, because a format 1 reader
-would restore them without their routines and events.
+Backups without libraries are written as format 1. Backups with libraries need format 2, because a format 1 reader would
+restore them without their routines and events.
 """
 FORMATS = (1, FORMAT)
 PHYSICAL, PHYSICAL_FORMAT = "physical", 3
-"""The method and manifest format of a physical backup. Earlier releases list it as unreadable and never delete it."""
+"""The `method` and `format` values in the manifest of a physical backup.
+
+Earlier releases list a backup in this format as unreadable and never delete it.
+"""
 
 
 class NotADump(Refused):

@@ -22,7 +22,10 @@ CONCURRENCY = 8
 """Number of metadata files to read concurrently. A dump has several for each table."""
 
 CAPABILITIES = ("partition_awareness", layout.MULTIFILE)
-"""The dump capabilities that Tiphys supports. MySQL Shell 9.7 has more, for Oracle's cloud and Enterprise services."""
+"""The dump capabilities that Tiphys supports.
+
+MySQL Shell 9.7 defines additional ones for Oracle's cloud and Enterprise services.
+"""
 
 NEVER_RESTORED = ("tiphys", "mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata")
 """Schemas that are never restored, because they belong to the server, the operator or Tiphys on every cluster."""
@@ -184,7 +187,7 @@ class _MetadataReader:
                 f"{self.source.place} contains the file {name}, which is not listed in {MANIFEST}. Restore from a "
                 "different backup."
             )
-        # For an encrypted file, the hash covers the ciphertext, and decryption has already verified the content.
+        # Skip the hash for an encrypted file: it is a hash of the ciphertext, and decryption has verified the content.
         if expected and not self.encrypted and hashlib.sha256(content).hexdigest() != expected.sha256:
             raise InvalidDump(
                 f"The SHA-256 of {name} does not match the manifest. The backup is damaged. Restore from a "
@@ -237,7 +240,8 @@ def read_plan(
         )
     chosen = {schema: frozenset(t for s, t in tables if s == schema) for schema, _ in tables if schema not in only}
     names = [name for name in loadable if name in only or name in chosen or not (only or chosen)]
-    # Each table has one JSON file, so this is an upper bound. Completion is not logged, since this is usually fast.
+    # The number of JSON files is an upper bound on the number of tables.
+    # The end of this phase is not logged, because the phase is usually short.
     bar = Progress("backup metadata", sum(file.endswith(".json") for file in reader.sizes), "tables")
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         schemas = tuple(_schema(reader, pool, name, instance.basenames, chosen.get(name), bar) for name in names)

@@ -79,7 +79,7 @@ def new_mysqlbackup(
         workflow: Name of the requesting workflow, or empty.
         administrator: The cluster's administrator account. Like the operator's accounts, it is excluded from the dump.
     """
-    # Accounts with generated names need wildcards, which are not supported here. A restore skips those accounts.
+    # The operator does not support wildcards, so accounts with generated names are dumped. A restore skips them.
     users = [user for user in (*SYSTEM_USERS, administrator) if "*" not in user]
     prefix = settings.prefix + FOLDER
     s3 = {"bucketName": settings.bucket, "prefix": prefix, "config": secret_name(name), "profile": PROFILE}
@@ -118,8 +118,8 @@ def dump_options(include: Sequence[str], exclude: Sequence[str], threads: int) -
             f"method=operator can include only whole schemas, not {tables[0]!r}. Include the schema (in backticks if "
             "its name contains a dot) and exclude its other tables, or use method=tiphys."
         )
-    # Every cluster has its own copy of these schemas, and a restore skips them.
-    # MySQL Shell would also write the `tiphys` schema's metadata to tiphys.json, which is our manifest.
+    # Exclude the schemas that every cluster has its own copy of. A restore would skip them anyway.
+    # MySQL Shell would also write the `tiphys` schema's metadata to tiphys.json, the name of our manifest.
     excluded_schemas = [
         "mysql_innodb_cluster_metadata",
         "tiphys",

@@ -46,7 +46,7 @@ class NamePattern:
 
     def has_table(self, schema: str, table: str) -> bool:
         """Return whether the pattern matches a table or view, either directly or through its schema."""
-        # An asterisk also matches the separating dot, so *_log matches every table that ends in _log.
+        # Let `*` match the dot between schema and table too, so that `*_log` matches every table that ends in `_log`.
         return (
             self.has_schema(schema)
             or fnmatchcase(f"{schema}.{table}", self.text)

@@ -22,20 +22,21 @@ BACKUP_NAME = re.compile(r"(?P<cluster>[a-z]([a-z0-9-]*[a-z0-9])?)-\d{8}-\d{6}")
 
 
 def origin_of(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str]:
-    """Return whether Tiphys started a backup, either directly or through the operator, and its namespace if known.
+    """Return whether Tiphys started a backup, and the namespace that it was started in (empty if unknown).
 
-    Operator backups and encrypted backups have a marker, except for encrypted backups of earlier versions. Others are
-    identified by ``@.json``, or by name if that file is missing.
+    Operator backups and encrypted backups are recognized by their marker object, although earlier versions wrote none
+    for encrypted backups. Any other backup is recognized by its ``@.json``, or by its name if that file is missing.
     """
     marker = f"{OPERATOR_REQUESTS}/{name}"
     if marker in bucket.keys(marker):
-        with suppress(ObjectNotFound, ObjectUnreadable, InvalidDump):  # Older markers are empty.
+        with suppress(ObjectNotFound, ObjectUnreadable, InvalidDump):  # Markers from older releases are empty.
             return True, str(loads(marker, bucket.get(marker)).get(NAMESPACE_FIELD) or "")
         return True, ""
     try:
         if backup_prefix(name) + INSTANCE in keys:
             content = bucket.get(backup_prefix(name) + INSTANCE)
-            if content.startswith(MAGIC):  # Only Tiphys writes this header. The key would be in tiphys.json.
+            # Only Tiphys encrypts this file. Its namespace cannot be read without the data key in tiphys.json.
+            if content.startswith(MAGIC):
                 return True, ""
             instance = loads(INSTANCE, content)
             return str(instance.get("dumper", "")).startswith("tiphys "), str(instance.get(NAMESPACE_FIELD) or "")

@@ -44,7 +44,7 @@ def reread_chunk(connection: Any, schema: str, table: str, file: File) -> Iterat
     source = TableSource(
         schema, table, tuple(column for column in columns if not column.generated), key, keys.partition
     )
-    # A chunk without key bounds is identified by its offset and row count. The table's row count detects extra rows.
+    # Select a chunk without key bounds by offset and row count. Any extra rows show up in the table's total count.
     limit = "" if keys.low or keys.high else f" LIMIT {file.rows} OFFSET {keys.offset}"
     query(connection, SESSION_SQL)
     for block in read_rows(connection, source, keys, limit):

@@ -19,7 +19,10 @@ from steps.errors import Refused, StepError
 from steps.mysql.connection import query
 
 SCHEMA = "tiphys"
-"""Schema of the state tables. Drills keep their ledger there too, and drop it only if it is otherwise empty."""
+"""The schema that contains the restore's state tables.
+
+Drills also keep their ledger in this schema, and drop the schema only if it contains nothing else.
+"""
 
 LOCK = "tiphys.restore"
 """Name of the MySQL user lock that a running restore holds."""
@@ -27,19 +30,25 @@ LOCK = "tiphys.restore"
 PHASES = ("aside", "tables", "rows", "indexes", "objects", "done")
 """The phases of a restore, in order.
 
-They move replaced objects aside, create schemas and tables, load rows, add deferred indexes, and create views,
-routines, triggers, events and grants.
+In these phases, the restore moves replaced objects aside, creates schemas and tables, loads rows, adds deferred
+indexes, and creates views, routines, triggers, events and grants.
 """
 
 ROLLING_BACK, ROLLED_BACK = "retreat", "undone"
-"""Phases of a failed restore during and after its rollback, which puts back the objects that it moved aside."""
+"""The phases of a failed restore while it is rolling back and after it has rolled back.
+
+A rollback puts back the objects that the restore moved aside.
+"""
 
 ENDED_PHASES = ("done", ROLLED_BACK)
 
 STAGING_PHASES = ("staging-tables", "staging-rows", "staging-indexes", "staging-objects")
 SWAP, SWAPPED, DISCARDING = "swap", "swapped", "discarding"
 REPLACE_PHASES = (*STAGING_PHASES, SWAP, SWAPPED, DISCARDING)
-"""Phases of a restore that loads into staging schemas. The live tables always hold complete old or new data."""
+"""The phases of a restore that loads into staging schemas.
+
+In every phase, the live tables contain either all of the old data or all of the new data.
+"""
 
 DAMAGED = "damaged"
 """Phase of a restore that committed rows which were later found to be damaged."""
@@ -168,7 +177,7 @@ def find_resumable(
     scope = plan.scope
     conflicts = scope.conflicts(there)
     matching = [r for r in found if r.fingerprint == plan.fingerprint and r.scope == scope]
-    # A workflow name can be reused, and the objects that its first run restored may have been dropped since.
+    # A matching workflow name is not enough, because names can be reused. The restored objects must still exist.
     expected_tables = [table.meta for table in plan.tables if table.name not in missing_tables]
     present = all((table.schema, table.table) in there.tables for table in expected_tables)
     present = present and scope.schemas <= there.schemas
@@ -191,7 +200,7 @@ def find_resumable(
         leftovers = other.scope.conflicts(there)
         if other.phase == ROLLING_BACK and other in matching:
             return other
-        # Ignore a partial restore whose objects were dropped, unless it still has objects moved aside.
+        # Ignore an unfinished restore if its objects have been dropped and it has nothing left to move back.
         if not leftovers and other.phase not in ("aside", ROLLING_BACK):
             continue
         remedy = f"drop {', '.join(leftovers)} and run the restore again" if leftovers else "run it again"
@@ -259,7 +268,7 @@ def begin_restore(
     ]
     query(connection, "START TRANSACTION")
     # Delete abandoned restores and their chunk records.
-    # If any of them left local_infile enabled on this server, the new restore must disable it.
+    # If an abandoned restore left `local_infile` enabled on this server, the new restore must disable it.
     local_infile_sql = f"SELECT local_infile FROM {SCHEMA}.restores WHERE id = %s AND local_infile = @@server_uuid"
     enabled_on = [str(row[0]) for other in abandoned for row in query(connection, local_infile_sql, [other])]
     for other in abandoned:
@@ -308,7 +317,10 @@ def add_moves(connection: Any, restore: Restore, moves: Iterable[Sequence[str]])
 
 
 def swap_markers(restore: Restore) -> tuple[tuple[str, str], tuple[str, str]]:
-    """Return the old and new names of the empty marker table whose rename records the swap atomically."""
+    """Return the names of the marker table before and after the swap.
+
+    This empty table is renamed in the same statement as the others, so its name shows whether the swap has happened.
+    """
     return (SCHEMA, f"tiphys_{restore.id[:8]}_pending"), (SCHEMA, f"tiphys_{restore.id[:8]}_swapped")
 
 

@@ -20,7 +20,10 @@ READ_BYTES = 64 * 1024
 BLOCK_BYTES = 512 * 1024
 """Size at which a block of lines is yielded."""
 MAX_GROWTH = 3
-"""Maximum output bytes per input byte. A NULL is one byte, and is written as a backslash, an N and a tab."""
+"""Maximum number of output bytes per input byte.
+
+The worst case is NULL, which arrives as one byte and is written as three: a backslash, an N and a tab.
+"""
 SLACK = 64
 
 ESCAPED, PLAIN, BASE64 = 0, 1, 2
@@ -62,7 +65,7 @@ class ResultSetReader:
     def __init__(self, kinds: Sequence[int]) -> None:
         lua, new_parser = _lua()
         self._feed, self._text = new_parser(lua.table_from(list(kinds)))
-        # The slack lets the parser copy eight bytes at a time, even past the end of a field.
+        # The spare bytes (`SLACK`) let the parser copy eight bytes at a time, even past the end of a field.
         self._in, self._out = bytearray(READ_BYTES + SLACK), bytearray(BLOCK_BYTES + MAX_GROWTH * READ_BYTES + SLACK)
         self._in_address, self._out_address = (
             ctypes.addressof(ctypes.c_char.from_buffer(buffer)) for buffer in (self._in, self._out)
@@ -72,7 +75,7 @@ class ResultSetReader:
 
     @property
     def room(self) -> memoryview:
-        """The free part of the input buffer, into which the next socket read goes."""
+        """The unused part of the input buffer, which receives the next socket read."""
         return memoryview(self._in)[self._unparsed : READ_BYTES]
 
     @property

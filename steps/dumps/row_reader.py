@@ -81,7 +81,7 @@ def read_rows(connection: Any, source: TableSource, keys: KeyRange, limit: str =
         mysql.connector.Error: The query failed or the connection was lost.
         StepError: The response does not consist of valid row packets.
     """
-    # If all columns are generated, each row is written as an empty line.
+    # Select an empty string if all columns are generated, so that each row is written as an empty line.
     selected = ", ".join(column.select_sql for column in source.columns) or "''"
     sql = f"SELECT {selected} FROM {source.origin}{source.where(keys)}{source.order}{limit}"
     return read_blocks(connection, sql, [column.encoding for column in source.columns] or [PLAIN])

@@ -24,7 +24,7 @@ SYSTEM_SCHEMAS = (
     "sys",
     "tiphys",
 )
-"""Schemas of the server, the operator and Tiphys. Every cluster has its own, so they are not backed up."""
+"""Internal schemas of MySQL, the operator and Tiphys. They are not backed up, because every cluster has its own."""
 SYSTEM_USERS = (
     "mysql.*",
     "mysql_innodb_cluster_*",
@@ -36,10 +36,10 @@ SYSTEM_USERS = (
     "localroot",
     "tiphys_binlogs",
 )
-"""Accounts of the server, the operator and Tiphys. Every cluster has its own, so they are not backed up."""
+"""Internal accounts of MySQL, the operator and Tiphys. They are not backed up, because every cluster has its own."""
 
 TABLES_PER_QUERY = 200
-"""Batch size for information_schema queries. A schema may have tens of thousands of tables."""
+"""Number of tables per `information_schema` query. It is limited because a schema may have tens of thousands."""
 
 _RowsByTable = dict[str, list[tuple[Any, ...]]]
 
@@ -78,7 +78,7 @@ class Selection:
         return included and not any(p.has_schema(schema) for p in self._excluded)
 
     def whole_schema(self, schema: str) -> bool:
-        """Return whether the schema itself is selected, even if none of its tables are."""
+        """Return whether the schema is selected as a whole, as opposed to only some of its tables."""
         return self.schema(schema) and (not self.include or any(p.has_schema(schema) for p in self._included))
 
     def user(self, name: str) -> bool:
@@ -181,7 +181,7 @@ def _schema(connection: Any, schema: str, selection: Selection, column_cache: di
     )
     rows = [row for row in rows if selection.table(schema, str(row[0]))]
     views = [str(row[0]) for row in rows if row[1] == "VIEW"]
-    # The server lists no columns for a broken view.
+    # A view is broken if the server lists no columns for it.
     sql = "SELECT DISTINCT table_name FROM information_schema.columns WHERE table_schema = %s"
     valid_views = {str(row[0]) for row in query(connection, sql, [schema])} if views else set()
     routines = _names(connection, schema, "routine_name, routine_type", "routines", "routine_schema", "1")
@@ -265,7 +265,7 @@ class _TableFacts:
         name = str(row[0])
         columns = [known.setdefault(column, column) for column in parse_columns(self._columns[name])]
         indexes = self._indexes[name]
-        # A functional key part has no column name, and its unique key does not count as a key.
+        # Rule out indexes with a nullable column or a functional key part (no column name) as the table's key.
         nullable = {str(index) for index, column, null, _, _ in indexes if null == "YES" or column is None}
         primary = [(column, part, direction) for index, column, _, part, direction in indexes if index == "PRIMARY"]
         return TableInfo(

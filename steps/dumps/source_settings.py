@@ -13,7 +13,7 @@ from typing import Any
 from steps.mysql.connection import query
 
 INITIAL = {"lower_case_table_names": "0", "innodb_page_size": "16384"}
-"""Variables that are fixed when the data directory is initialized. These dicts map each name to MySQL's default."""
+"""Variables that are fixed when the data directory is initialized, with MySQL's default values."""
 FULL_TEXT = {"innodb_ft_min_token_size": "3", "innodb_ft_max_token_size": "84", "ngram_token_size": "2"}
 """Startup variables that determine which words a FULLTEXT index contains."""
 RESULTS = {

@@ -18,7 +18,10 @@ from steps.mysql.connection import query, quoted, refuses_statement, unquoted
 
 UTC = "+00:00"
 LOOK_SECONDS = 300
-"""Timeout for each scan for values computed in another time zone. A scan that times out counts as finding none."""
+"""Timeout for one table scan that looks for values computed in another time zone.
+
+A scan that times out is treated as having found no such values.
+"""
 SEARCH_SECONDS = 900.0
 """Time limit for finding the time zone of one table."""
 
@@ -28,14 +31,14 @@ OFFSETS = tuple(
     for sign in "+-"
     if sign == "+" or minutes <= 12 * 60
 )
-"""UTC offsets that are in real use, whole hours first."""
+"""UTC offsets that real time zones use. Whole-hour offsets come first."""
 
 _COLUMN = re.compile(r"  (`(?:[^`]|``)*`) (\w+)(?:\(([\d,]+)\))?( unsigned)?[^\n]*?(?: GENERATED ALWAYS AS \(|(?=\n))")
 _TOKEN = re.compile(r"'(?:[^'\\]|''|\\.)*'|`(?:[^`]|``)*`|[()]", re.DOTALL)
 _TEXT = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
 _CASTS = {"timestamp": "DATETIME", "tinyint": "SIGNED", "smallint": "SIGNED", "mediumint": "SIGNED", "int": "SIGNED"}
 _CASTS |= {"bigint": "SIGNED"} | {kind: kind.upper() for kind in ("date", "datetime", "time", "year", "decimal")}
-"""The CAST target for each column type, which reproduces the server's conversion of a stored value."""
+"""For each column type, the CAST target that converts a value as the server would when storing it."""
 
 
 @dataclass(frozen=True)
@@ -145,9 +148,10 @@ def _differs(connection: Any, schema: str, table: str, columns: Sequence[ZonedCo
 
 
 def read_time_zone(connection: Any, schema: str, table: str, definition: str) -> tuple[str, list[str]]:
-    """Return the time zone of a table's stored generated columns, and the columns that mix several time zones.
+    """Detect the time zone in which a table's stored generated columns were computed.
 
-    Both are empty if no value depends on the time zone.
+    Return the time zone and a list of the columns whose values come from more than one zone. Both are empty if no value
+    depends on the time zone.
 
     Args:
         connection: A connection whose time zone is UTC. The time zone is reset to UTC afterwards.

@@ -54,8 +54,8 @@ def read_verifications(
 ) -> dict[str, Verification]:
     """Return the latest verification of each backup, by backup name.
 
-    A files-only verification that found no damage does not supersede a full one. If S3 refuses to return a record, its
-    backup's name is added to `refused`. If `keys` is given, only those records are read.
+    A full verification takes precedence over a later one that checked only the files and found no damage. If S3 refuses
+    to return a record, the name of its backup is added to `refused`. If `keys` is given, only those records are read.
     """
     if keys is None:
         keys = [item.key for item in list_objects(bucket, f"{VERIFICATIONS}/") if item.key.endswith(".json")]

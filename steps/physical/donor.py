@@ -130,7 +130,8 @@ class _Session(source_server._Session):
         self._sequence, self._output = 0, bytearray()
         self.request.settimeout(source_server.LOGIN_SECONDS)
         self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        with suppress(OSError, CloneError):  # The recipient reconnects, or reports the error itself.
+        # Ignore connection errors, because the recipient either reconnects or reports the error itself.
+        with suppress(OSError, CloneError):
             if not self._log_in():
                 return self._send(source_server._error(1045, "Access denied"))
             self.request.settimeout(IDLE_SECONDS)
@@ -163,13 +164,14 @@ class _Session(source_server._Session):
             while (request := link.receive())[0] != Request.EXIT:
                 self._dispatch(link, request[0], request[1:])
                 link.send(bytes([Response.COMPLETE]))
-            if self._playback:  # Otherwise the recipient's other connections would keep waiting for this one.
+            # Cancel the playback, or the recipient's other connections would keep waiting for this connection.
+            if self._playback:
                 self._playback.cancel()
             link.send(bytes([Response.COMPLETE]))
         except Exception as error:
             if not isinstance(error, OSError | CloneError):
                 self.server.failure = error
-            # A recipient retries if the connection just closes, so send it an error unless the cause is temporary.
+            # Send permanent errors to the recipient. If the connection just closed, the recipient would retry.
             cause = error if isinstance(error, CloneError) else self.server.failure
             if self._playback:
                 self._playback.cancel()

@@ -1,4 +1,4 @@
-"""Identifies and ends the session through which a backup reads its donor.
+"""Finds and kills the clone session that an interrupted physical backup left on its donor.
 
 If a recipient disappears, the donor keeps the clone session for five minutes by default. Meanwhile, the donor continues
 to archive redo in its data volume, and refuses other clones.
@@ -19,7 +19,7 @@ from steps.polling import poll
 
 CLONE_LOCK, MONITOR_LOCK = "tiphys.physical-backup.clone", "tiphys.physical-backup.monitor"
 MONITOR_TIMEOUT_SECONDS = 60
-"""The monitoring session's `wait_timeout`. It makes the server end that session if the backup pod's node is lost."""
+"""The `wait_timeout` of the monitoring session, after which the server closes it if the backup pod's node is lost."""
 END_SECONDS = 60.0
 
 _NO_SUCH_THREAD = 1094
@@ -53,8 +53,8 @@ def end_session(connection: Any, session_id: int, what: str) -> None:
 
     if holder(connection, CLONE_LOCK) != session_id:
         return
-    # Also kill the clone's additional connections. The main session waits for them, and they may be blocked in a write
-    # until `net_write_timeout` expires.
+    # Also kill the clone's additional connections, because the main session waits for them.
+    # A connection that is blocked in a write would otherwise wait until `net_write_timeout` expires.
     for (victim,) in [(session_id,), *query(connection, _HELPERS)]:
         try:
             query(connection, f"KILL {victim:d}")

@@ -11,14 +11,20 @@ from steps.physical.recorder import Recorder
 
 TOO_MANY_CLONES = 3634
 STALL_SECONDS = 20.0
-"""Maximum time for which one S3 upload may stall.
+"""Maximum time that an S3 upload may stall before the backup is aborted.
 
-A stalled upload also blocks DDL on the table that is being sent, and the donor gives up after 60 s.
+While an upload is stalled, DDL on the table being sent is blocked. The donor itself gives up after 60 s.
 """
 BLOCKED_SECONDS = 60.0
-"""Maximum time for which the backup may block a statement. On a secondary, a blocked statement delays the applier."""
+"""Maximum time that the backup may block a statement on the donor.
+
+On a secondary, a blocked statement also delays the applier.
+"""
 REDO_BYTES, REDO_SHARE = 1 << 30, 0.05
-"""Limit on the redo that the donor archives in its data volume: the larger of this size and this share of the data."""
+"""Limit on the redo log that the donor archives in its data volume during a backup.
+
+The limit is `REDO_BYTES` or the fraction `REDO_SHARE` of the data size, whichever is larger.
+"""
 
 _OTHER_ENGINES = """
 SELECT table_schema, table_name, engine FROM information_schema.tables
@@ -37,7 +43,7 @@ SELECT
   (SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Innodb_redo_log_current_lsn'),
   (SELECT MIN(id) FROM information_schema.processlist WHERE state LIKE 'Waiting for clone%')
 """
-"""Query for the number of refused clone requests, the current LSN, and the ID of a thread that the backup blocks.
+"""Query for the number of refused clone requests, the current LSN, and the ID of a thread blocked by the backup.
 
 If the server keeps no error statistics, each recovering member counts as a refused request. Blocked threads are read
 from `information_schema`, because the Performance Schema's process list does not show waits for a clone.
@@ -55,7 +61,7 @@ def check_donor(connection: Any, what: str) -> None:
     lost = [
         f"{schema}.{table} ({engine})"
         for schema, table, engine in query(connection, _OTHER_ENGINES)
-        # Even an empty ARCHIVE table is restored without its file, and then makes the next clone fail.
+        # Refuse ARCHIVE tables even if they are empty: they are restored without a file, which breaks the next clone.
         if engine == "ARCHIVE" or query(connection, f"SELECT 1 FROM {quoted(schema)}.{quoted(table)} LIMIT 1")
     ]
     if lost:
@@ -84,18 +90,18 @@ class Monitor:
         return int(refused), int(lsn or 0), blocked
 
     def check(self, now: float) -> None:
-        """Raise an error if the backup must end. Call this about once per second."""
+        """Raise an error if the backup must be aborted to protect the donor. Call this about once per second."""
         what, stages = self._what, self._recorder.stages.copy()
         if self._recorder.stalled_seconds() > STALL_SECONDS:
             raise Temporary(
-                f"S3 has not accepted an upload for {STALL_SECONDS:.0f} s. The backup was ended, because waiting "
+                f"S3 has not accepted an upload for {STALL_SECONDS:.0f} s. The backup was aborted because waiting "
                 f"would delay DDL on {what}. Check the S3 server and the network."
             )
         refused_clones, lsn, blocked = self._read()
         if stages and refused_clones > self._refused_clones:
             # This error is not retried, because a new backup could occupy the donor before the other server clones it.
             raise StepError(
-                f"The backup was ended, because another server needs to clone {what}, which can serve only one "
+                f"The backup was aborted because another server needs to clone {what}, which can serve only one "
                 "clone at a time. Run the backup again when all members are ONLINE."
             )
         if Stage.PAGE_COPY not in stages:
@@ -104,13 +110,13 @@ class Monitor:
             limit = max(REDO_BYTES, REDO_SHARE * stages[Stage.FILE_COPY].estimate)
             if lsn - self._archive_start > limit:
                 raise Temporary(
-                    f"The backup was ended, because {what} had to keep more than {limit / 2**20:,.0f} MiB of redo in "
+                    f"The backup was aborted because {what} had to keep more than {limit / 2**20:,.0f} MiB of redo in "
                     "its data volume. Back up when there are fewer writes, raise parallel, or use method=tiphys."
                 )
         if blocked is None or blocked != self._blocked[0]:
             self._blocked = (blocked, now)
         elif now - self._blocked[1] > BLOCKED_SECONDS:
             raise Temporary(
-                f"The backup was ended, because it has delayed a DDL statement on {what} for {BLOCKED_SECONDS:.0f} s. "
+                f"The backup was aborted because it delayed a DDL statement on {what} for {BLOCKED_SECONDS:.0f} s. "
                 "Run it again after the schema change."
             )

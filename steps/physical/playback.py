@@ -16,7 +16,7 @@ from steps.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBacku
 KEEPALIVE_SECONDS = 5.0
 """Interval between keep-alives while a connection has nothing to send. A recipient times out after 30 seconds."""
 MAX_SENDERS = 8
-"""Maximum number of a recipient's connections over which data is sent. This limits the donor's memory use."""
+"""Maximum number of connections that send data to one recipient. This limits the donor's memory use."""
 PREFETCH_FRAMES = 4
 
 
@@ -41,7 +41,10 @@ class Playback:
         self._enter(position.stage, position.finished_chunks())
 
     def attach(self) -> tuple[int, int] | None:
-        """Add a connection. Return its task number and first stage, or None if the clone is over."""
+        """Register an additional connection of the recipient.
+
+        Return its task number and the stage that it starts in, or None if the clone has ended.
+        """
         with self._changed:
             self._changed.wait_for(lambda: self._is_cancelled or self.stage > Stage.INIT)
             if self._is_cancelled or self.stage == Stage.DONE:
@@ -68,7 +71,7 @@ class Playback:
                 if not (self._has_files and stage == Stage.FILE_COPY):
                     self._send(link, stage, self._backup.frames(object_name(stage, FILES)))
                 self._send(link, stage, self._backup.frames(object_name(stage, DROPPED)))
-            # Redo is sent only over the first connection (task 0), because only it has sent the redo file descriptors.
+            # Send redo only over the first connection (task 0), which is the one that sent the redo file descriptors.
             if task == 0 or (task < MAX_SENDERS and stage != Stage.REDO_COPY):
                 self._send(link, stage, self._data())
             link.send(self._mark(stage, 0))

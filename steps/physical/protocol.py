@@ -46,10 +46,10 @@ class Response(IntEnum):
 START, ACKNOWLEDGE = 1, 2
 """Flags of a state descriptor.
 
-A descriptor without flags marks the end of a stage. If the donor sends `ACKNOWLEDGE`, it is a keep-alive.
+A descriptor without flags marks the end of a stage. The donor sends `ACKNOWLEDGE` as a keep-alive.
 """
 ENCRYPTED, RENAMED, DELETED, HAS_KEY = 4, 8, 16, 32
-"""Flags of a file descriptor. The two lowest bits name the page compression."""
+"""Flags of a clone file descriptor. The two lowest bits, not listed here, encode the page compression type."""
 
 _HEADER = struct.Struct(">BBBIII")
 _STATE, _FILE, _DATA = struct.Struct(">IIIIQQH"), struct.Struct(">IQQIIHIIIII"), struct.Struct(">IIIIIIQQ")
@@ -177,8 +177,8 @@ class Locator(NamedTuple):
     def finished_chunks(self) -> int:
         """Return a bit mask in which bit n is set if the recipient has all of chunk n.
 
-        In stages after FILE_COPY, the mask is 0. A chunk of pages can cover several tables, and dropping one of them
-        can mark the whole chunk as finished.
+        After the FILE_COPY stage, the recipient's progress is unreliable and the mask is always 0. In those stages a
+        chunk can cover several tables, and dropping one table can mark the whole chunk as finished.
         """
         if self.stage != Stage.FILE_COPY or not self.progress:
             return 0
@@ -191,7 +191,10 @@ class Locator(NamedTuple):
 
 
 def name_and_value(payload: Buffer) -> tuple[str, str]:
-    """Parse a packet into a setting's name and value, a plugin's name and library, or a collation's name and ""."""
+    """Parse a packet that contains a name and an optional value.
+
+    The packet describes a setting and its value, a plugin and its library, or a collation, whose value is empty.
+    """
     end = 5 + int.from_bytes(payload[1:5], "little")
     return bytes(payload[5:end]).decode(), bytes(payload[end + 4 :]).decode()
 

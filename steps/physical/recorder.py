@@ -27,13 +27,16 @@ FRAME_BYTES = 1 << 20
 OBJECT_BYTES = 64 << 20
 """Target uncompressed size of an S3 object. An object is closed at the first chunk boundary at or after this size."""
 MAX_OBJECTS = 2048
-"""Approximate limit on the objects per stage, which bounds the manifest's size. Large stages get larger objects."""
+"""Approximate maximum number of S3 objects per stage, which keeps the manifest small.
+
+A stage that would need more objects uses larger ones instead.
+"""
 READ_SECONDS = 600.0
 
 _OPENING = struct.pack("<II", protocol.VERSION, 300 | 1 << 31)
-"""Start of an INIT or ATTACH request: the protocol version and the DDL timeout.
+"""The start of an INIT or ATTACH request, which consists of the protocol version and the DDL timeout.
 
-The timeout's highest bit tells the donor not to block DDL.
+The timeout's highest bit is set so that the donor does not block DDL.
 """
 
 
@@ -149,7 +152,9 @@ class Recorder:
                 link = self._switch(stack.enter_context(self._dial()))
                 link.call(Request.ATTACH, _OPENING + self._locator)
             except (CloneError, StepError, OSError):
-                return  # The clone is over, or the donor accepts no more connections. No data was assigned to this one.
+                # Continue without this connection, which has no data assigned to it yet.
+                # The attach fails if the clone has ended or the donor accepts no more connections.
+                return
             try:
                 self._receive(link, is_main=False)
             except BaseException as error:
@@ -176,7 +181,7 @@ class Recorder:
                     current = None
             self._finish(current)
         except BaseException as error:
-            self.abort(error)  # Release the donor first, because S3 may be slow to discard the upload.
+            self.abort(error)  # Abort the clone first to free the donor, because S3 may be slow to discard the upload.
             if current:
                 current.discard()
             raise
@@ -214,7 +219,8 @@ class Recorder:
         elif file.flags & protocol.DELETED:
             self._list(object_name(file.stage, DROPPED), payload)
         elif is_main and payload not in self._redo_files:
-            if file.stage == Stage.REDO_COPY:  # The donor repeats these descriptors before the data.
+            # Remember redo file descriptors, so that they are stored only once when the donor repeats them.
+            if file.stage == Stage.REDO_COPY:
                 self._redo_files.add(payload)
             self._list(object_name(file.stage, FILES), payload)
 
@@ -234,7 +240,7 @@ class Recorder:
                 for helper in self._helpers:
                     helper.start()
             return
-        # Use a new session each time, because an idle one would exceed wait_timeout during a long stage.
+        # Open a new session each time, because an idle session would exceed `wait_timeout` during a long stage.
         with self._dial() as connection:
             link, body = self._switch(connection), state._replace(flags=protocol.ACKNOWLEDGE).encode()[3:]
             link.call(Request.ACK, bytes(4) + self._locator + struct.pack("<I", len(body)) + body)

@@ -31,7 +31,8 @@ PARAMETERS = "parameters.zst"
 DDL, FILES, DROPPED = "ddl", "files", "dropped"
 """Names of the three lists of file descriptors that are stored for a clone stage.
 
-`DDL` has the changes since the previous stage, `FILES` the stage's files, and `DROPPED` the files dropped during it.
+`DDL` lists the changes since the previous stage, `FILES` lists the stage's files, and `DROPPED` lists the files that
+were dropped during the stage.
 """
 
 _FRAME = struct.Struct("<IIII")

@@ -43,7 +43,7 @@ class _File:
 
 
 _Files = dict[tuple[bool, int], _File]
-"""The files to write, keyed by (is a redo log file, file number)."""
+"""The files to write, keyed by a tuple of whether the file is a redo log and its file number."""
 
 
 def unpack(backup: PhysicalBackup, target: Path, parallel: int, advance: Callable[[int], None]) -> int:
@@ -129,18 +129,19 @@ def _write(backup: PhysicalBackup, files: _Files, target: Path, parallel: int, a
             written, size = output.seek(0, os.SEEK_END), file.size
             if file.space_flags != _NO_TABLESPACE:
                 extent = file.page_size(page_size) * max(64, _MIB // page_size)
-                if written >= size and written > extent:  # InnoDB extends a large tablespace by whole extents.
+                # Round the size up, because InnoDB extends a large tablespace by whole extents.
+                if written >= size and written > extent:
                     size = -(-written // extent) * extent
             output.truncate(max(written, size))
             os.fsync(output.fileno())
 
     with ThreadPoolExecutor(parallel) as pool:
-        for stage in _STAGES:  # A stage overwrites pages of the previous one.
+        for stage in _STAGES:  # Write the stages in order, because each one overwrites pages from the one before.
             list(pool.map(copy, (item for item in backup.recording.objects if item.stage == stage)))
     for file in files.values():
         complete(file)
-    # The marker files make the server treat the directory as a clone.
-    # mysql/ is created last, because the server does not start without it.
+    # Create the marker files that make the server treat the directory as a clone.
+    # Create mysql/ last, so that a server cannot start on an incomplete directory.
     (target / "#clone").mkdir(mode=0o700)
     for marker in ("#status_fix", "#replace_files"):
         (target / "#clone" / marker).touch(mode=0o600)
@@ -160,7 +161,10 @@ def _write_frame(frame: bytes, files: _Files, target: Path) -> None:
 
 
 def _first_page(file: _File, page_size: int, version: str) -> bytearray:
-    """Return a first page that contains only a new tablespace's header. Crash recovery fills in the rest from redo."""
+    """Build the first page of a new tablespace, with only the header set.
+
+    Crash recovery fills in the rest from the redo log.
+    """
     page = bytearray(file.page_size(page_size))
     major, minor, patch = map(int, version.partition("-")[0].split("."))
     struct.pack_into(">II", page, 8, major * 10000 + minor * 100 + patch, 1)

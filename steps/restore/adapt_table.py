@@ -37,9 +37,9 @@ def for_target(table: TablePlan, sql: str) -> str:
 
 
 def needs_own_key(table: TablePlan) -> bool:
-    """Return whether the restore must add the invisible primary key itself.
+    """Return whether the restore must add the invisible primary key itself instead of letting MySQL generate it.
 
-    The key that MySQL generates is an AUTO_INCREMENT column, and a table can have only one of those.
+    MySQL's generated key is an AUTO_INCREMENT column, so it cannot be added to a table that already has one.
     """
     return not table.shape.has_key and has_auto_increment(table.ddl)
 

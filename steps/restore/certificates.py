@@ -1,7 +1,7 @@
 """Chooses the TLS Secrets of a restored cluster whose source does not use self-signed certificates.
 
 The operator then makes members and Routers connect with VERIFY_IDENTITY (cluster_controller.py and router_objects.py of
-9.1.0-2.2.2), so no group can form unless the server certificate names the new pods.
+9.1.0-2.2.2), so no group can form unless the server certificate covers the new pods.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ _DEFAULT_TEMPLATE = "{service}.{namespace}.svc.{domain}"
 
 
 def choose_secrets(kube: Kube, spec: dict[str, Any], source: str, cluster: str) -> None:
-    """Set the TLS Secrets in `spec`. Secrets with the operator's default names for `cluster` replace the source's."""
+    """Set the TLS Secret names in `spec`.
+
+    If the copy has a new name, existing Secrets with the operator's default names for `cluster` replace the source's.
+    """
     server = spec.get("tlsSecretName") or f"{source}-tls"
     authority = spec.get("tlsCASecretName") or f"{source}-ca"
     router = spec["router"].get("tlsSecretName")
@@ -41,7 +44,7 @@ def choose_secrets(kube: Kube, spec: dict[str, Any], source: str, cluster: str) 
 
 
 def certificate_problem(kube: Kube, spec: dict[str, Any], cluster: str, servers: int) -> str:
-    """Return why the server certificate does not fit the cluster's pods, or an empty string if it does."""
+    """Return why the server certificate is not valid for the cluster's pods, or an empty string if it is valid."""
     secret = spec["tlsSecretName"]
     template = spec.get("serviceFqdnTemplate") or _DEFAULT_TEMPLATE
     service = template.replace("{service}", f"{cluster}-instances").replace("{namespace}", kube.namespace)
@@ -54,7 +57,7 @@ def certificate_problem(kube: Kube, spec: dict[str, Any], cluster: str, servers:
     try:
         names = host_names(base64.b64decode(lookup(kube.get("secrets", secret), "data", "tls.crt") or ""))
     except ValueError:
-        # OpenSSL accepts certificates that this parser rejects, so this must not block a recovery.
+        # Only warn, because OpenSSL accepts some certificates that this parser rejects.
         log("warning-given", message=f"tls.crt in Secret {secret} cannot be read, so its host names were not checked.")
         return ""
     domain = re.escape(service).replace(re.escape("{domain}"), ".+")

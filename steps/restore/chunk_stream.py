@@ -53,7 +53,7 @@ class ChunkRows:
     def __init__(self, chunk: ChunkFile, stream: Stream) -> None:
         self.chunk, self.offset = chunk, 0
         self._raw = _Hashed(stream)
-        # The window size limits the memory that one zstd frame can request.
+        # Limit the window size, which bounds the memory that one zstd frame can request.
         decompressor = zstandard.ZstdDecompressor(max_window_size=1 << 27)
         raw = cast(IO[bytes], self._raw)
         self._rows = decompressor.stream_reader(raw, read_size=READ_BYTES, read_across_frames=True, closefd=False)
@@ -127,7 +127,7 @@ class RowBatches:
         if not self._ready and not self._last:
             block, self._rest = self._rest or self._block(), b""
             if self.size + len(block) >= self._limit:
-                # A long row can span many blocks, which are passed through without buffering.
+                # Rows can span many blocks. If the batch's last row does not end here, return the whole block.
                 end = self._end(block)
                 self._last = end > 0 or not block
                 block, self._rest = (block[:end], block[end:]) if end else (block, b"")
@@ -144,7 +144,10 @@ class RowBatches:
         return block
 
     def _end(self, block: bytes) -> int:
-        """Return the offset after the row that reaches the batch limit, or 0 if it does not end in `block`."""
+        """Return the offset in `block` at which the batch ends, or 0 if the batch continues past `block`.
+
+        A batch ends after the row that reaches its size limit.
+        """
         start = max(0, self._limit - self.size - 1)
         while start and block[start - 1 : start] == b"\\":
             start -= 1

@@ -1,4 +1,4 @@
-"""Loads a new cluster as a single server that the other members then clone, so rows are applied only once."""
+"""Loads a new cluster while it has one server, and then adds the others as clones, so rows are applied only once."""
 
 from __future__ import annotations
 
@@ -21,19 +21,25 @@ from steps.restore.unlogged import purge_binary_logs
 from steps.s3.bucket import Bucket
 
 MIN_BYTES, MIN_TRANSACTIONS = 1 << 30, 500_000
-"""Thresholds for cloning. Below both, replication is expected to be faster.
+"""Minimum data size and transaction count for cloning. If both are lower, replication is expected to be faster.
 
 Oracle's operator (9.1.0-2.2.2) takes over two minutes to add two clones of even a tiny server. It checks new pods every
-30 s and joins them one at a time, and each clone restarts.
+30 s and joins them one at a time, and each server restarts after its clone.
 """
 JOIN_SECONDS = 900.0
 """Time allowed for each new server to start and join the group, excluding the time to clone the data."""
 RECHECK_SECONDS = 1.0
-"""How long the single-server check is cached. A new server needs longer than this to start and clone."""
+"""Interval between checks that the cluster still has one server.
+
+It is shorter than the time that a new server needs to start and clone.
+"""
 
 
 def is_worth_cloning(plan: RestorePlan, replayed: int = 0) -> bool:
-    """Return whether a backup, plus `replayed` transactions from the binlog archive, is large enough for cloning."""
+    """Return whether a restore is large enough that cloning the first server is faster than replication.
+
+    `replayed` is the number of transactions that will be replayed from the binlog archive.
+    """
     transactions = replayed + len(plan.tables) + len(plan.chunks)
     return transactions >= MIN_TRANSACTIONS or plan.data_bytes >= MIN_BYTES
 
@@ -41,8 +47,8 @@ def is_worth_cloning(plan: RestorePlan, replayed: int = 0) -> bool:
 def can_start_alone(kube: Kube, cluster: str) -> bool:
     """Return whether a cluster can be deployed with a single server.
 
-    An existing cluster must have exactly one server. A new one must have no leftover volumes, because deploy-cluster
-    has to inspect those together.
+    An existing cluster must have exactly one server. A new cluster must have no volumes left over from an earlier one,
+    because deploy-cluster has to inspect all such volumes together.
     """
     if existing := kube.find("innodbclusters", cluster):
         return int(existing["spec"].get("instances", 1)) == 1
@@ -50,7 +56,7 @@ def can_start_alone(kube: Kube, cluster: str) -> bool:
 
 
 class LoneServer:
-    """Tracks whether a new cluster still has a single server whose binary log is not needed."""
+    """Tracks whether a new cluster still has only one server and can therefore load rows without binary logging."""
 
     def __init__(self, kube: Kube, cluster: str, bucket: Bucket) -> None:
         self._kube, self._cluster = kube, cluster
@@ -59,7 +65,10 @@ class LoneServer:
         self._alone = self._has_one_server() and not self._has_recovery_point(bucket)
 
     def is_alone(self) -> bool:
-        """Return whether every check so far has found a single server whose binary log is not needed."""
+        """Return whether rows may still skip the binary log.
+
+        That is the case if every check so far has found a single server whose binary log is not needed.
+        """
         with self._lock:
             if self._alone and (now := time.monotonic()) >= self._checked + RECHECK_SECONDS:
                 self._checked, self._alone = now, self._has_one_server()
@@ -75,7 +84,10 @@ class LoneServer:
         return int(spec.get("instances", 1)) == len(pods) == 1 and not spec.get("readReplicas")
 
     def _has_recovery_point(self, bucket: Bucket) -> bool:
-        """Return whether the cluster has a binlog archive and a backup. If so, a recovery needs all later binlogs."""
+        """Return whether the cluster has both a binlog archive and a backup.
+
+        If it does, point-in-time recovery from that backup needs every later transaction in the binary log.
+        """
         resource = self._kube.cluster(self._cluster)
         if not may_be_on(self._kube, resource, BINLOGS_LABEL):
             return False

@@ -1,4 +1,7 @@
-"""Detects point-in-time recovery conflicts before loading any rows, and skips accepted conflicts during replay."""
+"""Handles the conflicts that skipped transactions and excluded tables cause in a point-in-time recovery.
+
+Conflicts are detected before any rows are loaded. If the user accepts them, they are skipped during the replay.
+"""
 
 from __future__ import annotations
 
@@ -52,17 +55,20 @@ def replay_around_conflicts(
     script: Script | None,
     accept_missing: bool,
 ) -> tuple[dict[Gtid, list[str]], list[str]]:
-    """Replay a plan on a server that has loaded its backup. `script` is the result of `foresee`, if this run called it.
+    """Replay a recovery plan on a server that has loaded the plan's backup.
 
-    Some conflicts with a skipped transaction depend on the rows in the server, such as a key that is inserted again
-    after a skipped TRUNCATE. If conflicts are accepted, the table is reported and the replay continues.
+    `script` is the result of `foresee`, or None if this run did not call it.
+
+    Some conflicts show up only during the replay, because they depend on the rows in the server. An example is a key
+    that is inserted again after a skipped TRUNCATE. If conflicts are accepted, the table is reported and the replay
+    continues.
 
     Returns:
         The transactions that were withheld, and the objects that differ from the source.
     """
     copy = read_copy(connection, target.credentials.user)
     if script is None or copy.missing or copy.fold_case:
-        # An incomplete load causes additional conflicts. They do not stop the replay, because the run fails anyway.
+        # Accept the extra conflicts that an incomplete load causes, because the run will fail at the end anyway.
         script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
     # Save the skipped GTIDs before the replay, so that a later run cannot apply them out of order.
     state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
@@ -82,7 +88,7 @@ def replay_around_conflicts(
                     "tables, and lists those tables."
                 ) from error
             log("transaction-refused", gtid=error.gtid, error=error.number, reason=error.detail)
-            # The error message usually names the table. If the transaction fails again, all of its tables are omitted.
+            # First omit the table named in the error. If the same transaction fails again, omit all of its tables.
             state.refused[error.gtid] = "" if error.gtid in state.refused else error.detail
             state.save(connection)
             script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing)

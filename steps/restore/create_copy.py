@@ -50,14 +50,14 @@ from steps.s3.bucket import Bucket
     "--environment",
     type=click.Choice(["test", "production", KEEP]),
     default=KEEP,
-    help="Purpose of the cluster. With keep, the source's label is copied.",
+    help="Purpose of the cluster. Use keep to copy the value from the source cluster.",
 )
 @option(
     "--drills",
     type=click.Choice(["allowed", "forbidden", KEEP]),
     default=KEEP,
-    help="Whether drills may inject faults. With keep, the source's label is copied, but drills are forbidden in "
-    "production.",
+    help="Whether drills may inject faults. Use keep to copy the value from the source cluster, except that "
+    "drills are then forbidden in production.",
 )
 def create_copy(
     namespace: str,
@@ -75,8 +75,8 @@ def create_copy(
 ) -> None:
     """Create an InnoDBCluster with the spec of a backup's source or of another cluster.
 
-    Nothing is created if the spec refers to a missing object, or if the server certificate does not name the new pods.
-    The step does not wait for the servers; deploy-cluster does.
+    Nothing is created if the spec refers to a missing object, or if the server certificate is not valid for the new
+    pods. This step does not wait for the servers to start. deploy-cluster does that afterwards.
     """
     if not like:
         return
@@ -139,5 +139,6 @@ def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRe
             f"{cluster} cannot start with the spec of {source.name}, so nothing was created. Fix the following and "
             f"retry the restore: {'; '.join(problems)}."
         )
-    trust_for(kube, resource)  # Raises Refused if the steps could not verify the cluster's certificates.
+    # This call raises Refused if later steps would be unable to verify the cluster's certificates.
+    trust_for(kube, resource)
     return resource

@@ -41,7 +41,7 @@ def plain_cluster(
         return Deployment(request)
     try:
         source = SourceSpec.parse(plan.cluster_spec, plan.place)
-    except BadParameters:  # A missing or damaged spec must not block a restore that does not use it.
+    except BadParameters:  # Ignore a missing or damaged spec, because this restore does not use it.
         return Deployment(
             request,
             warning=f"{cluster} will not have the storage, resources, mycnf, TLS, placement or service account of the "
@@ -80,5 +80,5 @@ def resumed_copy(existing: Object, wanted: ClusterRequest) -> Deployment:
     """
     copy = earlier_copy(existing)
     applied = settings_of(my_cnf(wanted.mycnf)).items() <= settings_of(copy.spec.get("mycnf", "")).items()
-    # deploy-cluster refuses settings that the cluster does not have.
+    # Omit `mycnf` if the cluster already has these settings. Otherwise pass it on, and deploy-cluster will refuse it.
     return Deployment(replace(sized_like(copy, wanted), mycnf="" if applied else wanted.mycnf))

@@ -45,7 +45,10 @@ def with_disabled_events(plan: RestorePlan) -> tuple[RestorePlan, list[str]]:
 
 
 def disable_events(connection: Any, target: Target, state: RecoveryState) -> None:
-    """Disable all enabled events while a recovery still has the event scheduler off. Record their names in `state`."""
+    """Disable all enabled events, and record their names in `state`.
+
+    Call this during a recovery, while the event scheduler is still off.
+    """
     enabled = [row for row in read_events(connection) if row[2] == "ENABLED"]
     state.disabled = sorted({*state.disabled, *(f"{schema}.{name}" for schema, name, *_ in enabled)})
     state.save(connection)
@@ -63,7 +66,7 @@ def read_events(connection: Any) -> list[tuple[Any, ...]]:
 def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
     """Set the status of an event from `read_events` to ENABLE or DISABLE."""
     schema, name, _, definer, character_set, collation = event
-    # ALTER EVENT would otherwise give the event this session's account and character set.
+    # Keep the event's definer and character set, which ALTER EVENT would otherwise take from this session.
     user, _, host = definer.rpartition("@")
     sql = f"ALTER DEFINER = {quoted(user)}@{quoted(host)} EVENT {quoted(schema)}.{quoted(name)} {status}"
     with target.session() as session:
@@ -73,6 +76,9 @@ def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
 
 
 def list_disabled(connection: Any, state: RecoveryState) -> str:
-    """Return a comma-separated list of the events that a recovery disabled on request or as a result of the replay."""
+    """Return the events that a recovery left disabled, as a comma-separated list.
+
+    An event is disabled either because the user asked for it or because the replay created or altered it.
+    """
     replayed = log_disabled_events(connection, why="a replica disables the events that it creates or alters")
     return ",".join(sorted({*state.disabled, *replayed}))

@@ -1,13 +1,15 @@
-"""Records the objects that a restore replaces. `displace` and `rollback` handle restores started by older releases.
+"""Records the existing objects that a restore replaces, so that they can be put back.
 
 Replaced tables are moved to a separate schema (``shop`` to ``shop__before_1a2b3c4d``) with one atomic RENAME TABLE, so
-their rows are never copied or put at risk. Objects that MySQL cannot move between schemas are dropped, and their
-definitions are saved in ``tiphys.restore_aside``. These are triggers, views, events, and libraries and routines with
-their grants. Foreign keys from moved tables to remaining tables are handled the same way, because the old rows would
-otherwise block changes to live rows.
+their rows are never copied or put at risk. MySQL cannot move triggers, views, events, libraries or routines between
+schemas. These objects are dropped, and their definitions and grants are saved in ``tiphys.restore_aside``. Foreign keys
+from moved tables to remaining tables are handled the same way, because the old rows would otherwise block changes to
+live rows.
 
-Table grants are stored by name. They therefore apply to the restored tables, and only administrators can read the old
-ones.
+MySQL stores table grants by table name, so they apply to the restored tables. Only administrators can read the old
+tables.
+
+`displace` and `rollback` are used only for restores that an older release started.
 """
 
 from __future__ import annotations
@@ -61,7 +63,7 @@ class Move(NamedTuple):
 
 @dataclass(frozen=True)
 class DisplacedTables:
-    """The recorded list of objects that a restore moves or drops."""
+    """The existing objects that a restore moves or drops, as recorded in ``tiphys.restore_aside``."""
 
     moves: tuple[Move, ...]
 
@@ -117,7 +119,7 @@ def plan_moves(
     moves += _triggers(connection, header, set(tables))
     moves += keys
     for schema, name in views:
-        # A view on a dropped table has no columns. A dropped table is often the reason for the restore.
+        # Skip the placeholder if the view is broken, which is common when restoring a dropped table.
         with suppress(StepError):
             placeholder = ddl_writer.view_placeholder(connection, header, schema, name)
             moves.append(Move("place-holder", schema, name, "", placeholder))
@@ -128,7 +130,10 @@ def plan_moves(
 
 
 def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: bool = False) -> list[Move]:
-    """Return the foreign keys from moved tables to unmoved tables. Raise Refused for keys in the reverse direction."""
+    """Return the foreign keys that point from a moved table to a table that stays.
+
+    Raise Refused if a table that stays refers to a moved table, unless `keep_children` is true.
+    """
     rows = query(
         connection,
         "SELECT constraint_schema, table_name, constraint_name, unique_constraint_schema, referenced_table_name"
@@ -147,7 +152,7 @@ def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: b
             created = str(query(connection, f"SHOW CREATE TABLE {quoted(schema)}.{quoted(table)}")[0][1])
             begin = f"CONSTRAINT {quoted(name)} FOREIGN KEY"
             line = next(text.strip().rstrip(",") for text in created.splitlines() if text.strip().startswith(begin))
-            # SHOW CREATE TABLE omits the schema of a parent table in the same schema, so USE is needed.
+            # `back` starts with USE, because SHOW CREATE TABLE omits the schema of a parent in the same schema.
             table_sql = f"{quoted(schema)}.{quoted(table)}"
             away = f"ALTER TABLE {table_sql} DROP FOREIGN KEY {quoted(name)}"
             back = f"USE {quoted(schema)};\nALTER TABLE {table_sql} ADD {line};\n"
@@ -198,7 +203,7 @@ def _grants(connection: Any, schema: str) -> list[Move]:
 
 
 def restore_grants(connection: Any, aside: DisplacedTables) -> None:
-    """Restore the recorded grants on the routines and libraries that exist."""
+    """Reapply the recorded grants on routines and libraries, skipping objects that no longer exist."""
     for move in aside.of("grant"):
         if _exists(connection, move):
             load_objects.run_statements(connection, f"grants of {move.schema}", statements(move.back))
@@ -256,13 +261,13 @@ _EXISTS_SQL = {
 
 def _exists(connection: Any, move: Move) -> bool:
     names = json.loads(move.name) if move.kind in ("key", "grant") else [move.name]
-    # Servers before MySQL 9.2 have no information_schema.libraries, so only library grants query it.
+    # Use a separate query for library grants, because `information_schema.libraries` requires MySQL 9.2.
     kind = "library grant" if move.kind == "grant" and names[0] == "library" else move.kind
     return bool(query(connection, _EXISTS_SQL[kind], [move.schema, *names]))
 
 
 def displace(target: Target, restore: Restore, plan: RestorePlan) -> None:
-    """Move or drop the recorded objects that still exist. This can be called again after an interruption."""
+    """Move or drop the objects that the restore replaces. It is safe to call this again after an interruption."""
     with target.session() as connection:
         aside = read_displaced(connection, restore)
         for move in aside.moves:
@@ -273,7 +278,7 @@ def displace(target: Target, restore: Restore, plan: RestorePlan) -> None:
         tables = [move for move in aside.of("table") if _exists(connection, move)]
         if tables:
             query(connection, _rename(tables, aside.schemas, back=False))
-        # An existing schema that is restored as a whole gets the character set of the backup.
+        # If a whole schema is restored and already exists, give it the character set from the backup.
         for schema in plan.schemas:
             if not schema.partial and schema.name in aside.schemas:
                 for statement in statements(schema.ddl):
@@ -303,8 +308,8 @@ def _rename(tables: list[Move], old_schemas: dict[str, str], *, back: bool) -> s
 def nothing_displaced(connection: Any, aside: DisplacedTables) -> bool:
     """Return whether there are tables to replace and none has been moved yet.
 
-    In that case the live names still refer to the old tables, so a rollback must not drop them. Only the objects that
-    are dropped before the rename are missing.
+    In that case the live names still refer to the old tables, so a rollback must not drop them. It only has to recreate
+    the objects that are dropped before the tables are moved.
     """
     old_schemas = aside.schemas
     tables = aside.of("table")
@@ -312,7 +317,7 @@ def nothing_displaced(connection: Any, aside: DisplacedTables) -> bool:
 
 
 def reason_to_keep(target: Target, restore: Restore, plan: RestorePlan) -> str:
-    """Return the reason why the restored tables must not be dropped, or "" if they contain only the loaded rows."""
+    """Return why a rollback must not drop the restored tables, or "" if they contain only rows from the backup."""
     with target.session() as connection:
         loaded = restore_state.loaded_rows(connection, restore)
         known = {(table.meta.schema, table.meta.table): table for table in plan.tables}
@@ -334,7 +339,7 @@ def reason_to_keep(target: Target, restore: Restore, plan: RestorePlan) -> str:
 
 
 def rollback(target: Target, restore: Restore) -> None:
-    """Drop the restored objects, bring back the replaced ones, and enter the phase ROLLED_BACK.
+    """Drop the restored objects, put the replaced objects back, and enter the `ROLLED_BACK` phase.
 
     Check `reason_to_keep` before the first call. An interrupted rollback continues when it is called again.
     """
@@ -342,7 +347,7 @@ def rollback(target: Target, restore: Restore) -> None:
         aside = read_displaced(connection, restore)
         old_schemas = aside.schemas
         tables = [m for m in aside.of("table") if _exists(connection, m._replace(schema=old_schemas[m.schema]))]
-        # After the atomic rename back, the live names refer to the old tables, which must never be dropped.
+        # Drop the restored tables only if an earlier attempt has not already moved the old tables back.
         if tables or not aside.of("table"):
             for move in aside.of("schema"):
                 if move.schema in restore.scope.schemas:
@@ -354,7 +359,7 @@ def rollback(target: Target, restore: Restore) -> None:
             if tables:
                 query(connection, _rename(tables, old_schemas, back=True))
         for move in [candidate for kind in _ROLLBACK_ORDER for candidate in aside.of(kind)]:
-            # An interrupted run may have recreated the key already. A grant's routine or account may no longer exist.
+            # Skip keys that an interrupted run has recreated, and grants whose routine or account is gone.
             if (move.kind == "key" and _exists(connection, move)) or (
                 move.kind == "grant" and not _exists(connection, move)
             ):

@@ -19,9 +19,9 @@ from steps.restore.settings_plan import grants_privilege, uses_plugin
 NAMED_KINDS = ("AUTHENTICATION", "FTPARSER")
 """Plugin types that SQL statements refer to by name."""
 _IGNORED = ("group_replication", "clone", "auth_socket", "keyring", "validate_password", "log_sink", "log_filter")
-"""Name fragments of extensions to ignore.
+"""Extensions whose names contain one of these strings are ignored.
 
-The operator installs the first three extensions, and no SQL statement depends on the others.
+The operator installs Group Replication, clone and `auth_socket` itself. No SQL statement depends on the others.
 """
 
 
@@ -58,7 +58,7 @@ def installable(source: SourceSettings, target: SourceSettings) -> list[Extensio
 
 
 def has_extensions(plan: RestorePlan) -> bool:
-    """Return whether a new cluster should start with one server, so that extensions can be installed."""
+    """Return whether the source had plugins or components to install, which requires starting with one server."""
     return bool(installable(plan.settings, SourceSettings()))
 
 
@@ -124,7 +124,7 @@ def unmet_needs(plan: RestorePlan, members: Sequence[SourceSettings], *, all_pos
             if plugin.kind in NAMED_KINDS and name not in member.plugins
             if uses_plugin(plan, name) or (all_possible and any(extension.name == name for extension in candidates))
         }
-        # If no installable extension could provide a missing privilege, a newer MySQL version has removed it.
+        # Ignore missing privileges that no extension could provide. A newer MySQL version has removed them.
         providers = [extension for extension in candidates if not extension.is_named]
         lacking = set(source.privileges) - set(member.privileges) if providers else ()
         privileges = {name for name in lacking if all_possible or grants_privilege(plan, name)}

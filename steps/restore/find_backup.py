@@ -170,7 +170,7 @@ def find_backup(
             deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery_target))
         if existing is not None:
             _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(recovery_target))
-            deploy_version = version or ""  # deploy-cluster keeps the cluster's current version
+            deploy_version = version or ""  # If this is empty, deploy-cluster keeps the current version.
         else:
             deploy_version = _version(plan, version)
     finally:
@@ -199,7 +199,10 @@ def find_backup(
 
 
 def _resumed_backup(kube: Kube, cluster: str, backup: str) -> str:
-    """Return the physical backup of the cluster's unfinished restore, or `backup` if there is none."""
+    """Return the name of the backup to restore.
+
+    If the cluster has an unfinished physical restore, this is the backup of that restore. Otherwise it is `backup`.
+    """
     begun = unfinished_backup(kube.find("innodbclusters", cluster))
     if begun and backup not in ("latest", begun):
         raise Refused.because(
@@ -209,7 +212,10 @@ def _resumed_backup(kube: Kube, cluster: str, backup: str) -> str:
 
 
 def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBackupOutputs:
-    """Return the outputs for a physical backup. clone-backup creates the cluster, so deploy-cluster only checks it."""
+    """Return this step's outputs for a physical backup.
+
+    In this case clone-backup creates the cluster, and deploy-cluster only checks it.
+    """
     kube, cluster = new.kube, new.name
     backup, servers, lacks = open_backup(new.bucket, name), 1, []
     backup.check_listing()
@@ -221,7 +227,7 @@ def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBack
     elif source:
         lacks = list(spec_for(source, cluster)[1])
     else:
-        with suppress(BadParameters):  # A damaged spec must not block a restore that does not use it.
+        with suppress(BadParameters):  # Ignore a damaged spec, because this restore does not use it.
             stored = SourceSpec.parse(backup.manifest.cluster_spec, name)
             lacks = [*lacking(stored, new_cluster(cluster, wanted)), *stored.omitted]
     if lacks:
@@ -245,11 +251,14 @@ def _version(plan: RestorePlan, requested: str | None) -> str:
 def _check_cluster_is_empty(
     kube: Kube, cluster: str, plan: RestorePlan, invisible_key: bool, *, recovery: bool
 ) -> None:
-    """Refuse a cluster that contains data. A cluster without a primary is left for deploy-cluster to wait for."""
+    """Raise Refused if the cluster contains data.
+
+    The check is skipped if the cluster has no primary yet, because deploy-cluster waits for one.
+    """
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
     if recovery and (resource.get("status") or {}).get("createTime"):
-        # A server that restarted during an earlier replay cannot rejoin, so deploy-cluster would time out.
+        # Recover servers that restarted during an earlier replay. They cannot rejoin, so deploy-cluster would time out.
         wait_for_servers(kube, cluster, credentials)
     primary = read_topology(kube, cluster, credentials=credentials).primary
     if primary is not None and primary.address:

@@ -31,13 +31,14 @@ BACKUP = Text(
     first="a-z0-9",
     last="A-Za-z0-9/",
 )
-"""The type of the `backup` parameter of a restore."""
+"""The parameter type that validates the `backup` option of a restore."""
 
 
 class ForeignSource(S3Source):
-    """A dump without a Tiphys manifest.
+    """A dump that has no Tiphys manifest.
 
-    MySQL Shell writes the metadata of a schema named `tiphys` to a file with the manifest's name, so `files` omits it.
+    If such a dump contains a ``tiphys.json``, it is MySQL Shell's metadata for a schema named `tiphys`. `files`
+    therefore omits it.
     """
 
     def files(self) -> Mapping[str, int]:
@@ -120,7 +121,7 @@ def _parse_object(content: bytes) -> dict[str, Any]:
     try:
         found = json.loads(content)
     except ValueError:
-        # This may be a damaged Tiphys manifest. The manifest reader reports the error.
+        # Treat invalid JSON as a damaged Tiphys manifest, so that the manifest reader reports the error.
         return {"format": None}
     return found if isinstance(found, dict) else {"format": None}
 

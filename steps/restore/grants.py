@@ -21,7 +21,11 @@ _PRIVILEGE = re.compile(r"(\w[\w ]*\w)(?: \(([ ,]*)\))?")
 _NAME = re.compile(r"`(?:[^`]|``)+`")
 _NO_SUCH_COLUMN = 1054
 _NO_SUCH = frozenset({1049, 1146, 1305})
-"""Errors for an unknown database, table or routine. MySQL keeps grants on dropped objects, but rejects new ones."""
+"""Error codes for an unknown database, table or routine.
+
+A dump can contain grants on such objects, because MySQL keeps a grant when its object is dropped. MySQL rejects these
+grants when they are restored.
+"""
 
 
 def grant_privileges(target: Target, plan: RestorePlan, accounts: Sequence[str], missing: MissingObjects) -> None:
@@ -89,17 +93,20 @@ def split_grant(sql: str) -> dict[str, str]:
 
 
 def allow_partial_revokes(target: Target) -> None:
-    """Enable partial_revokes on every member.
+    """Enable `partial_revokes` on every member.
 
-    A member without it would stop replicating at a partial REVOKE. A member that joins later derives the setting from
-    the accounts.
+    A member with the setting off would stop replicating at the first partial REVOKE. A member that joins later turns it
+    on automatically if an account has a partial revoke.
     """
     for address in (target.host, *target.others):
         partial_revokes.enable(address, target.credentials, target.port)
 
 
 def share_partial_revokes(target: Target) -> None:
-    """Enable partial_revokes on all members if any has it. The server that was loaded may no longer be the primary."""
+    """Enable `partial_revokes` on all members if it is enabled on any of them.
+
+    All members are checked, because the primary may have changed since the load.
+    """
     members = (target.host, *target.others)
     if any(partial_revokes.is_enabled(address, target.credentials, target.port) for address in members):
         allow_partial_revokes(target)
@@ -112,7 +119,7 @@ def _has_wildcard(sql: str) -> bool:
 
 
 def _is_restored(sql: str, tables: set[tuple[str, str]]) -> bool:
-    """Return whether a grant refers to a table in the backup. If such a grant fails, it is reported as missing."""
+    """Return whether a grant is on one of the restored tables, in which case a failure to apply it is reported."""
     return object_of_grant(sql) in tables
 
 

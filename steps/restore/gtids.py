@@ -20,13 +20,13 @@ from steps.mysql.connection import query
 from steps.restore.rows import Target
 
 MAX_TRANSACTIONS = 50_000
-"""The maximum number of GTIDs to mark as executed. Each one requires a commit on the whole group."""
+"""Maximum number of GTIDs to mark as executed. It is limited because each GTID costs one group-wide commit."""
 
 BATCH_SIZE = 500
 """Transactions sent per packet, to avoid a round trip for each."""
 
 CONNECTIONS = 16
-"""Number of parallel connections. Concurrent commits share the wait for the members' disks."""
+"""Number of connections that commit in parallel, so that their waits for the members' disks overlap."""
 
 
 def intervals(gtid_set: str) -> list[tuple[str, int, int]]:
@@ -55,7 +55,7 @@ def take_over(target: Target, gtid_set: str, most: int = MAX_TRANSACTIONS) -> st
         todo = intervals(unexecuted)
         members = "SELECT 1 FROM performance_schema.replication_group_members WHERE member_state <> 'OFFLINE'"
         if todo and not query(connection, members):
-            # This server is not in a group yet. Members that join later inherit its gtid_purged.
+            # Set `gtid_purged` directly, since the server is not in a group yet. Later members inherit the value.
             query(connection, "SET GLOBAL gtid_purged = %s", [f"+{unexecuted}"])
             todo = []
     count = sum(last - first + 1 for _, first, last in todo)

@@ -31,12 +31,13 @@ def create_histograms(target: Target, plan: RestorePlan, missing: MissingObjects
         created = sum(pool.map(lambda pair: _create(target, pair[0], pair[1], missing), todo))
     log("histograms-created", tables=len(todo), histograms=created)
     if target.others:
-        # The statement is replicated, but a read-only server ignores it (sql_admin.cc of 9.7.4, SERVER_READ_ONLY).
+        # Secondaries get no histograms, because a read-only server ignores the replicated ANALYZE TABLE.
+        # See SERVER_READ_ONLY in sql_admin.cc of MySQL 9.7.4.
         log("histograms-not-replicated", tables=[table.name for table in wanted[:MOST_NAMES]], members=target.others)
 
 
 def lacking(wanted: list[Histogram], there: list[Histogram]) -> list[Histogram]:
-    """Return the wanted histograms that do not exist, or exist with different options."""
+    """Return the histograms in `wanted` that are missing from the server or have different options there."""
     return [histogram for histogram in wanted if histogram not in there]
 
 

@@ -67,7 +67,7 @@ def split_definition(sql: str, referenced: Collection[str] = ()) -> SplitDefinit
     needed = {found.group(1) for line in lines if (found := _COLUMN.match(line))} | set(referenced)
     keys = [(number, found) for number, line in enumerate(lines) if (found := _KEY.match(line))]
     kept = [number for number, key in keys if key.group(3) in needed - unique]
-    # Defer only the indexes after the last one that is kept, so that their order does not change.
+    # To preserve the index order, defer only the indexes that follow the last non-deferred index.
     deferred = {number: key for number, key in keys if number > max(kept, default=-1)}
     columns = {key.group(3) for key in deferred.values()}
     foreign = {
@@ -123,7 +123,7 @@ def add_indexes(
     Definitions that the server rejects are recorded in `missing`.
     """
     todo = [(table, deferred) for table in plan.tables if (deferred := indexes.of(table)).keys]
-    # Start with the largest tables, so that a large table is not left running alone at the end.
+    # Start with the largest tables, so that all connections finish at about the same time.
     todo.sort(key=lambda pair: pair[0].data_bytes, reverse=True)
     if not todo:
         return
@@ -152,7 +152,10 @@ def _add_foreign(target: Target, table: TablePlan, deferred: dict[str, str], mis
 
 
 def _alter(connection: Any, table: TablePlan, definitions: list[str], missing: MissingObjects) -> int:
-    """Add indexes or foreign keys in one statement, or one by one if that is rejected. Return the number added."""
+    """Add indexes or foreign keys to a table, and return how many were added.
+
+    They are added in one statement. If the server rejects it, they are retried one by one.
+    """
     import mysql.connector
 
     if not definitions:

@@ -19,7 +19,10 @@ BACKUP = "backup"
 LIKE_ANNOTATION = "tiphys.dev/like"
 """Annotation that names the cluster whose spec was copied."""
 SERVERS_ANNOTATION = "tiphys.dev/restore-servers"
-"""Annotation with the final number of servers. The cluster starts with one server if the others are cloned."""
+"""Annotation with the number of servers that the cluster will have at the end of the restore.
+
+It is needed because the cluster starts with one server if the others are to be cloned.
+"""
 
 like = option(
     "--like",
@@ -63,7 +66,7 @@ def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
 
 
 def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:
-    """Return the request, with the source's server count, Router count and volume size replacing the defaults."""
+    """Return `request` with the source's server count, Router count and volume size in place of default values."""
     default = DEFAULT_REQUEST
     return replace(
         request,

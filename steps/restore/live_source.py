@@ -10,9 +10,9 @@ from steps.mysql.connection import query, root_credentials
 from steps.mysql.primary import primary_session
 
 RESTRICTIVE = {"partial_revokes": "ON", "automatic_sp_privileges": "OFF"}
-"""Settings that restrict privileges.
+"""The values of server variables that restrict account privileges.
 
-With the opposite value, a replayed statement can leave an account with more privileges than on the source.
+If a statement is replayed with the opposite value, an account can end up with more privileges than on the source.
 """
 _SET_TIME = """
 SELECT variable_value, UNIX_TIMESTAMP(set_time) FROM performance_schema.global_variables
@@ -21,7 +21,10 @@ JOIN performance_schema.variables_info USING (variable_name) WHERE variable_name
 
 
 def restrictive_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, str]:
-    """Return the source's current `RESTRICTIVE` settings, except any that were set after the recovery target."""
+    """Return the `RESTRICTIVE` settings that are in effect on the source cluster.
+
+    Settings that were changed after the recovery target are omitted.
+    """
     cluster = plan.backup.cluster
     if plan.last is None or plan.backup.namespace != kube.namespace:
         return {}

@@ -292,7 +292,7 @@ def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreO
     restore_id = uuid.uuid4().hex
     accounts = load_objects.missing_accounts(connection, plan)
     if accounts and (unrelated := sorted(others - {schema.name for schema in plan.schemas})):
-        # Do not bring back accounts with old passwords on a cluster that also holds unrelated data.
+        # Skip the accounts, because their old passwords could give access to unrelated data in this cluster.
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
         accounts = []
     return restore_state.begin_restore(

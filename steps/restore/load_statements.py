@@ -66,7 +66,7 @@ def load_statement(table: layout.Table, counted: Collection[str] = (), times: Co
             sources[name] = f"IF({variable} = '' AND ({EMPTY_ENUMS} := {EMPTY_ENUMS} + 1), {variable}, {variable})"
         if name in times:
             variable = variables[name] = f"@v{number}"
-            # An explicit offset makes the value independent of the session's time zone. A zero date cannot have one.
+            # Append an offset so that the session's time zone has no effect. Zero dates do not allow an offset.
             sources[name] = f"IF({variable} LIKE '0000%', {variable}, CONCAT({variable}, '{UTC}'))"
     columns = ", ".join(variables.get(name) or quoted(name) for name in table.columns)
     decoded = ", ".join(f"{quoted(name)} = {source}" for name, source in sources.items())

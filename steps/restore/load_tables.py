@@ -33,7 +33,9 @@ def load_tables(
     parallel: int,
     phases: Sequence[str],
 ) -> RestorePlan:
-    """Run the remaining load phases. `phases` lists the table, row and index phases, and the phase that follows them.
+    """Run the load phases that have not finished yet.
+
+    `phases` gives the names of four phases: creating tables, loading rows, adding indexes, and the next phase.
 
     Returns:
         The plan without the tables that the server rejected.
@@ -79,7 +81,7 @@ def join_names(names: list[str], most: int = 20) -> str:
 def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:
     """Count each table's rows, and raise StepError if a count differs from the rows loaded or from the backup."""
     loaded_counts = {table.name: sum(loaded[chunk.file] for chunk in table.chunks) for table in tables}
-    # Distribute the tables round-robin, largest first. Connecting takes longer than counting a small table.
+    # Give each connection several tables, largest first, because connecting takes longer than counting a small table.
     largest = sorted(tables, key=lambda table: loaded_counts[table.name], reverse=True)
 
     def count(part: Sequence[TablePlan]) -> list[str]:

@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 _COLUMN = re.compile(r".*\b[Cc]olumn '(.*)' (?:at row -?\d+|cannot be null)", re.DOTALL)
 _NO_COLUMN = ("", "(null)")
-"""The column names that MySQL reports in a warning about an intermediate result."""
+"""Placeholders that MySQL reports as the column name if a warning is about an expression's intermediate result."""
 
 _ROW_SKIPPED = frozenset({1062, 1452, 1526, 1586, 1748, 3819})
 """Warning codes for a duplicate key, a missing parent row or partition, and a violated CHECK constraint."""
@@ -16,16 +16,17 @@ _BAD_INPUT = frozenset({1261, 1262, 1300, 1301, 1364, 1416, 3140, 3854})
 
 
 def is_from_expression(code: int, message: str, computed: Collection[str]) -> bool:
-    """Return whether a LOAD DATA warning comes from a generated column, functional key, check or partitioning.
+    """Return whether a LOAD DATA warning comes from one of the table's expressions rather than from a loaded value.
 
-    Every SQL function has its own warnings, so this works by exclusion. Warnings about loaded values either name a
-    loaded column or have one of a few codes.
+    Expressions occur in generated columns, functional indexes, check constraints and partitioning. They can raise too
+    many different warnings to list, so this function recognizes the warnings about loaded values instead. Those either
+    mention a loaded column or have one of a few known codes.
 
     Args:
         message: The English text of the warning.
         computed: The table's `computed_parts`.
     """
-    # A user variable is a field that the statement decodes; a table's expressions cannot use one.
+    # A warning that mentions a user variable is about a loaded field, because table expressions cannot use variables.
     if not computed or code in _ROW_SKIPPED or code in _BAD_INPUT or "(@`" in message:
         return False
     column = _COLUMN.fullmatch(message)

@@ -25,10 +25,10 @@ _TABLE = f"""CREATE TABLE IF NOT EXISTS {SCHEMA}.restore_missing (
     PRIMARY KEY (restore_id, kind, name)) ROW_FORMAT=DYNAMIC"""
 
 NOT_VITAL = ("histogram", "column")
-"""Kinds of missing objects that do not prevent a replacement, because all rows are restored without them."""
+"""Kinds of objects that may fail to restore without blocking a replacement, because no rows are lost."""
 
 MOST_NAMES = 50
-"""The maximum number of names in an output parameter. The log lists all of them."""
+"""Maximum number of object names in an output parameter. The log has the complete list."""
 
 
 @dataclass(frozen=True, order=True)

@@ -21,7 +21,8 @@ from steps.restore.rows import SQL_MODE
 VIEW_SQL_MODE = f"{SQL_MODE},STRICT_TRANS_TABLES"
 """The SQL mode for creating views.
 
-Strict mode affects which view columns are nullable. A view does not record its mode, so MySQL's default is assumed.
+Strict mode affects which columns of a view are nullable. MySQL does not record the mode that a view was created in, so
+the default, strict mode, is assumed.
 """
 
 _CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
@@ -77,7 +78,7 @@ def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) 
     for schema in plan.schemas:
         query(connection, f"USE {quoted(schema.name)}")
         for table in schema.tables:
-            # A restore of single tables must not change the collation of a schema that is in use.
+            # Skip ALTER DATABASE when restoring single tables, so that the live schema keeps its collation.
             todo = (
                 s for s in statements(table.triggers) if not (schema.partial and s.sql.startswith("ALTER DATABASE"))
             )
@@ -103,15 +104,17 @@ def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) ->
             create(schema, view, view.ddl, None)
         except StepError:
             refused.append((schema, view))
-    # Retry the views that need the real underlying view. A placeholder is not updatable and has only integer columns.
+    # Retry the rejected views now that the views they use exist.
+    # A placeholder is not always enough, because it is not updatable and has only integer columns.
     for schema, view in reversed(refused):
         create(schema, view, view.ddl, missing)
 
 
 def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]]:
-    """Return all views with their schemas, ordered so that a view precedes the views it refers to where possible.
+    """Return each view with its schema, ordered so that dependent views come before the views they use.
 
-    Almost any view can be created on top of a placeholder, but none on top of a view whose definer does not exist.
+    MySQL cannot create a view on top of a view whose definer does not exist. In this order, a dependent view is created
+    while the underlying view is still a placeholder, which almost always works.
     """
     views = {
         (schema.name, view.name.removeprefix(f"{schema.name}.")): view for schema in schemas for view in schema.views
@@ -119,7 +122,7 @@ def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]
     found: dict[tuple[str, str], None] = {}
 
     def visit(key: tuple[str, str], path: frozenset[tuple[str, str]]) -> None:
-        # Visit dependent views first. A false name match can create a cycle, which `path` breaks.
+        # Visit dependent views first. Dependencies are guessed from names, so `path` guards against false cycles.
         for other, view in views.items():
             named = quoted(key[1]) in view.ddl and (other[0] == key[0] or quoted(key[0]) in view.ddl)
             if named and other not in found and other not in path:
@@ -169,7 +172,10 @@ def create_accounts(connection: Any, plan: RestorePlan, accounts: list[str], mis
 
 
 def drop_unused_accounts(connection: Any, accounts: list[str]) -> None:
-    """Drop accounts that a discarded restore created without privileges. The next restore would skip their grants."""
+    """Drop the accounts that a discarded restore created and that have no privileges yet.
+
+    Otherwise the next restore would treat them as existing accounts and skip their grants.
+    """
     for account in accounts:
         user_and_host = _parse_account(account)
         if query(connection, "SELECT 1 FROM mysql.user WHERE user = %s AND host = %s", user_and_host):
@@ -218,7 +224,7 @@ def run_statements(
             head = statement.name or " ".join(statement.sql.split())[:80]
             raise StepError(
                 f"The dump's SQL for {what} failed at {head}: {detail}. Correct the cause on the cluster and run the "
-                "restore again. Rows that are still loaded are not loaded again."
+                "restore again. Rows that are already in the cluster are not loaded again."
             ) from (None if secret else error)
     return succeeded
 

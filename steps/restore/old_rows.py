@@ -12,14 +12,14 @@ from steps.restore.missing import MOST_NAMES
 from steps.restore.staging import ForeignKey, Name, qualified
 
 KIND = "rows"
-"""The `kind` of comparison results in ``restore_aside``.
+"""The value of the `kind` column for rows of ``restore_aside`` that hold the result of a table comparison.
 
-Column `name` holds the summary, and column `back` holds a query that selects the differing rows.
+In these rows, `name` holds a summary, and `back` holds a query that selects the differing rows.
 """
 
 
 def compare_old_tables(connection: Any, aside: DisplacedTables) -> list[Move]:
-    """Log and return a result for each old table that has rows which are missing or different in the live table."""
+    """Compare each old table with the live table, and log and return a result if any old rows are missing or differ."""
     old_schemas, tables = aside.schemas, aside.of("table")
     bar = Progress("old tables", len(tables), "tables")
     results = []
@@ -63,9 +63,13 @@ def _compare(connection: Any, old: Name, new: Name) -> tuple[str, str]:
 
 
 def comparison_sql(old: Name, new: Name, key: list[str], common: list[str]) -> tuple[str, str, str]:
-    """Return a FROM clause for the old rows, and the conditions that the new table lacks a row and that it is equal."""
+    """Return the SQL fragments that compare an old table with a new one.
+
+    They are a FROM clause that joins the tables, a condition for rows that are missing from the new table, and a
+    condition for rows that are equal in both.
+    """
     joined = f"FROM {qualified(old)} o LEFT JOIN {qualified(new)} n USING ({', '.join(key)})"
-    # Bytes are compared, because a collation can ignore a change of case.
+    # Compare bytes, because a case-insensitive collation would hide a change of case.
     same = " AND ".join(f"CAST(o.{column} AS BINARY) <=> CAST(n.{column} AS BINARY)" for column in common)
     return joined, f"n.{key[0]} IS NULL", same
 
@@ -108,9 +112,9 @@ def log_orphans(connection: Any, outward: Mapping[Name, Sequence[ForeignKey]]) -
 
 
 def count_orphans(connection: Any, table: Name, key: ForeignKey) -> tuple[int | str, str]:
-    """Log and return the number of rows that violate a foreign key, and a query for them.
+    """Count and log the rows that violate a foreign key. Return the count and a query that selects those rows.
 
-    If the server cannot count them, the first value is a text with the reason.
+    If the server cannot count the rows, a message with the reason is returned instead of the count.
     """
     import mysql.connector
 

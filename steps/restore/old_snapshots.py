@@ -1,8 +1,8 @@
 """Keeps transactions that began during the load from seeing a half-loaded table after the swap.
 
-A REPEATABLE READ transaction that first reads a table after the swap still reads it as of its snapshot. The swap
-therefore waits for such transactions on every member. If one stays open, the staged tables are rebuilt, after which
-MySQL answers older snapshots with error 1412 instead of rows.
+A REPEATABLE READ transaction reads a table as of its snapshot, even if it first accesses the table after the swap. The
+swap therefore waits for such transactions on every member. If a transaction stays open too long, the staged tables are
+rebuilt. Reading a rebuilt table from an older snapshot fails with error 1412 instead of returning partial data.
 """
 
 from __future__ import annotations
@@ -32,13 +32,16 @@ _OPEN = (
 
 
 def outlast_snapshots(target: Target, tables: Sequence[TablePlan], load_seconds: float) -> None:
-    """Wait until no transaction can see the staged tables half loaded. Rebuild the tables if that takes too long."""
+    """Wait for the transactions whose snapshots could show the staged tables half loaded.
+
+    If they do not end in time, rebuild the tables, which makes them unreadable from those snapshots.
+    """
     filled = [table for table in tables if table.data_bytes]
     if not filled:
         return
     with target.session() as connection:
         gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-    # A rebuild takes about as long as the load, so waiting is cheaper up to that time.
+    # Wait as long as the load took, because a rebuild would take about the same time.
     deadline = now() + max(MIN_WAIT_SECONDS, load_seconds)
     hosts = [target.host, *target.others]
     with ThreadPoolExecutor(len(hosts)) as pool:
@@ -55,7 +58,7 @@ def outlast_snapshots(target: Target, tables: Sequence[TablePlan], load_seconds:
 
 
 def _snapshots_end(member: Target, gtids: str, deadline: float) -> bool:
-    """Wait until a member has applied the loaded rows, and the transactions that were open at that point have ended."""
+    """Wait until a member has applied the loaded rows, and then until the transactions open at that time have ended."""
     try:
         with member.session() as connection:
             for _ in poll_until(deadline, interval=0):
@@ -70,5 +73,5 @@ def _snapshots_end(member: Target, gtids: str, deadline: float) -> bool:
                 if not older:
                     return True
     except Temporary:
-        return True  # A member that is down has no transactions.
+        return True  # A member that is down has no open transactions to wait for.
     return False

@@ -13,7 +13,7 @@ from steps.s3.bucket import Bucket
 
 
 def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
-    """Return a cluster's newest backup, or a more complete backup that has exactly the same transactions."""
+    """Return a cluster's newest backup, preferring a more complete backup if one has exactly the same GTID set."""
     newest = backups[0]
     same = [
         candidate
@@ -23,7 +23,7 @@ def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
         and candidate.gtid_executed
         and gtids_of(candidate) == gtids_of(newest)
     ]
-    if same:  # After a fork, the same GTID can identify different transactions.
+    if same:  # Ignore candidates across a history fork, where the same GTID can mean different transactions.
         forks = [candidate.history.ended_by for candidate in archives_of(bucket, newest.namespace, newest.cluster)]
         same = [
             candidate
@@ -34,7 +34,7 @@ def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
 
 
 def log_choice(chosen: Backup, backups: Sequence[Backup]) -> None:
-    """Log what the chosen backup excludes, and name the latest complete backup taken no later than that backup."""
+    """If the chosen backup is partial, log what it excludes and suggest the last complete backup before it."""
     if not chosen.selection:
         return
     complete = next((backup for backup in backups if not backup.selection and backup.begin <= chosen.begin), None)

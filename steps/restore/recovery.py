@@ -36,8 +36,8 @@ from steps.restore.settings_plan import with_variables
 SETTINGS: Mapping[str, str | int] = {"event_scheduler": "OFF", "replica_parallel_workers": 32}
 """Server settings for the duration of a recovery.
 
-Events must not run, because the archive already contains their changes. Many applier workers help, because they mostly
-wait for the disk and the group, and they commit together.
+Scheduled events must not run, because the archive already contains their changes. A high number of applier workers
+speeds up the replay, because workers mostly wait for the disk and the group, and their commits are batched.
 """
 
 
@@ -120,12 +120,12 @@ def begun_backup(target: Target) -> str:
 
 
 def remove_channels(target: Target) -> None:
-    """Remove the recovery's replication channel from all members, because the channel survives a primary's crash."""
+    """Remove the recovery's replication channel from all members. A former primary may still have it after a crash."""
     temporary_settings.persist(target, {})
 
 
 def _check_cluster(connection: Any, source: S3Source, plan: RecoveryPlan, invisible_key: bool) -> RestorePlan:
-    """Refuse a cluster on which this recovery cannot start. Return the restore plan of the backup."""
+    """Check that the recovery can start on this cluster, and return the backup's restore plan. Raise Refused if not."""
     advice = "Choose a new cluster name and set create=true"
     if schemas := sorted(read_existing_objects(connection).schemas - set(NEVER_RESTORED)):
         raise Refused.because(
@@ -147,7 +147,11 @@ def _beyond_backup(connection: Any, plan: RecoveryPlan) -> GtidSet:
 
 
 def _check_progress(connection: Any, plan: RecoveryPlan, state: RecoveryState) -> None:
-    """Refuse to resume if an earlier run used another backup, or applied or skipped transactions contrary to `plan`."""
+    """Raise Refused if the unfinished recovery cannot be resumed with `plan`.
+
+    That is the case if it used a different backup, applied a transaction that `plan` omits, or skipped a transaction
+    that `plan` includes.
+    """
     skipped = GtidSet.parse(state.skipped)
     if state.backup != plan.backup.name:
         done = f"began with backup {state.backup}, not {plan.backup.name}"

@@ -28,7 +28,7 @@ from steps.s3.bucket import Bucket
 MOMENT = Text("a time such as 2026-12-18T10:00:00+09:00, or latest", "A-Za-z0-9:.,+/_=@() -", 100)
 GTIDS = Text("a GTID such as UUID:42", "A-Za-z0-9_:, -", 4000, form="gtids")
 ARCHIVER_SECONDS = 20.0
-"""How long to wait for the archiver to reach a very recent target."""
+"""How long to wait for the binlog archive to catch up with a very recent recovery target."""
 
 
 def recovery_options(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -108,7 +108,8 @@ def find_plan(
     named = [item for item in catalog.backups if item.name == backup]
     if not (backups := catalog.latest(cluster, namespace, physical=True) if backup == "latest" else named):
         if not is_foreign(backup):
-            find_backup(bucket, backup, cluster, namespace)  # Raises an error that lists the existing backups.
+            # This call raises an error that lists the existing backups.
+            find_backup(bucket, backup, cluster, namespace)
         raise BadParameters(
             f"{backup} is not a Tiphys backup, so it has no binlog archive. Use backup=latest or the name of a "
             "Tiphys backup."
@@ -117,7 +118,7 @@ def find_plan(
     created = parse_time(source["metadata"]["creationTimestamp"]) if source else None
     ignored = None
     if created and into == cluster and (earlier := [item for item in backups if item.begin < created]):
-        # Ignore the target cluster's own backups and binlogs: it has the source's name but is empty or incomplete.
+        # The target reuses the source's name but is empty or incomplete, so ignore its own backups and binlogs.
         backups, ignored, created = earlier, created, None
     for _ in poll(ARCHIVER_SECONDS, interval=1):
         archives = [item for item in archives_of(bucket, namespace, cluster) if not item.history.is_of_cluster(ignored)]

@@ -1,7 +1,7 @@
-"""A restore with `replace`: load into staging schemas, verify, swap, and clean up.
+"""Runs a restore with `replace`, which loads into staging schemas, verifies them, swaps the tables and cleans up.
 
-Before the swap, a failure discards the staged tables. After it, the restore can only go forward, because clients may
-have written to the new tables.
+If the restore fails before the swap, the staged tables are discarded. After the swap it cannot be rolled back, because
+clients may have written to the new tables.
 """
 
 from __future__ import annotations
@@ -37,10 +37,10 @@ from steps.restore.swap_triggers import Trigger
 
 @dataclass(frozen=True)
 class Hooks:
-    """The additions of `recover-table` to a restore.
+    """Callbacks through which `recover-table` extends a restore.
 
-    With hooks, the swap keeps the foreign keys that other tables have to the replaced ones, and the caller compares
-    the old tables.
+    Passing hooks also changes two things. The swap preserves foreign keys that point from other tables to the replaced
+    tables, and comparing the old tables is left to the caller.
 
     Attributes:
         check: Called when all tables are loaded and none is in use yet. It raises StepError to reject them.
@@ -61,7 +61,7 @@ def replace_tables(
     accept: bool,
     hooks: Hooks | None = None,
 ) -> None:
-    """Run the remaining phases of a staged restore, except for entering the phase ``done``.
+    """Run the remaining phases of a staged restore. The caller then marks the restore as ``done``.
 
     Args:
         connection: The session that holds the restore's named lock and writes its state.
@@ -169,7 +169,9 @@ def _compare(connection: Any, target: Target, plan: RestorePlan, state: Restore)
 
 
 def discard(connection: Any, target: Target, state: Restore) -> None:
-    """Remove everything that a restore prepared for a swap that did not happen. This needs no backup.
+    """Remove the staged tables and temporary objects of a restore that never reached the swap.
+
+    The backup is not needed for this.
 
     Raises:
         Temporary: The swap has already happened, so the restore must be finished instead.

@@ -1,4 +1,7 @@
-"""Relaxes server settings during a replay. The source may have changed them, and binary logs do not record that."""
+"""Relaxes server settings during a binlog replay.
+
+The source may have run a statement with more permissive settings, which the binary log does not record.
+"""
 
 from __future__ import annotations
 
@@ -29,18 +32,21 @@ _STRICT_MODE_ERRORS = (1031, 1118, 1478)
 
 
 def source_values(connection: Any, plan: RestorePlan) -> dict[str, str]:
-    """Return the source's values of the variables that affect statement results and differ on this server."""
+    """Return the source's value of each variable that affects statement results and has a different value here."""
     return differences(plan.settings.variables, read_settings(connection).variables, RESULTS)
 
 
 def relaxed_values(target: Target) -> dict[str, str]:
-    """Return the most permissive settings that the group's secondaries can also apply."""
+    """Return the most permissive settings under which the secondaries can still apply the replayed statements."""
     strict_mode = "ON" if has_strict_secondary(target) else "OFF"
     return {"log_bin_trust_function_creators": "ON", "innodb_strict_mode": strict_mode}
 
 
 def replay_relaxed(connection: Any, target: Target, state: RecoveryState, replay: Callable[[], T]) -> T:
-    """Call `replay` with relaxed settings, which are recorded in `state`. Revert them after a permanent failure."""
+    """Call `replay` with relaxed server settings, saving the original values in `state`.
+
+    The original values are restored if the replay fails permanently.
+    """
     relaxed = relaxed_values(target)
     temporary_settings.remember(connection, state, relaxed)
     state.save(connection)
@@ -85,7 +91,7 @@ def with_partial_revokes(target: Target, replay: Callable[[], T]) -> T:
 
 
 def _disable_if_unused(target: Target) -> None:
-    """Disable partial_revokes again, unless the primary rejects that because an account has a partial revoke."""
+    """Turn `partial_revokes` off again, unless an account has a partial revoke and therefore needs it."""
     import mysql.connector
 
     for host in (target.host, *target.others):

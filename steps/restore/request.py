@@ -1,4 +1,4 @@
-"""The options that select a backup and its objects, and the lookup of that backup in S3."""
+"""Defines the options that select a backup and the objects to restore, and looks the backup up in S3."""
 
 from __future__ import annotations
 
@@ -127,7 +127,8 @@ def resolve(
 def _is_partial(bucket: Bucket, name: str) -> bool:
     try:
         return bool(parse_backup(name, read_head(bucket, name)).selection)
-    except (ObjectNotFound, InvalidDump):  # The dump is from another tool or is damaged. Damage is reported later.
+    except (ObjectNotFound, InvalidDump):
+        # The dump was made by another tool or is damaged. A later check reports any damage.
         return False
 
 

@@ -26,10 +26,13 @@ from steps.restore.time_zones import with_known_time_zones
 from steps.restore.unlogged import IsAlone, NotAlone, mark_transaction, never_alone
 
 TRANSACTION_BYTES = 16 * 1024 * 1024
-"""Bytes of row text per transaction. The binlog events can be several times larger and still fit the group's limit."""
+"""Bytes of row data per transaction.
+
+The value is well below the group's transaction size limit, because binlog events can be several times larger.
+"""
 
 MIN_TRANSACTION_BYTES = 64 * 1024
-"""Minimum transaction size for retries. If a smaller transaction is rejected, its size is not the cause."""
+"""Smallest size to which a rejected transaction is reduced. Below this, size cannot be the reason for rejection."""
 
 SQL_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
 """SQL mode that accepts any stored value, including zero or invalid dates and 0 in AUTO_INCREMENT columns."""
@@ -41,7 +44,7 @@ _MAX_WARNINGS = 65_535
 """The largest warning count that the MySQL protocol can report."""
 
 _HOOK_REFUSED = 3100
-"""The error for a commit that exceeds group_replication_transaction_size_limit (a replication hook failed)."""
+"""Error code for a failed replication hook, raised if a commit exceeds `group_replication_transaction_size_limit`."""
 
 
 @dataclass(frozen=True)
@@ -77,10 +80,11 @@ class Target:
                 " net_read_timeout=900, net_write_timeout=900,"
                 # Override server-wide client defaults, which could hide existing objects from the restore.
                 f" {NO_CLIENT_LIMITS}, explicit_defaults_for_timestamp=ON, sql_quote_show_create=ON,"
-                # Accept all source tables, even if they were created by older releases or with other settings.
+                # Turn strict mode off to accept tables that were created by older releases or with other settings.
                 f" innodb_strict_mode=OFF, lc_messages='en_US', max_error_count={_MAX_WARNINGS}",
             )
-            if query(connection, "SHOW VARIABLES LIKE 'restrict_fk_on_non_standard_key'"):  # Added in MySQL 8.4.
+            # This variable was added in MySQL 8.4.
+            if query(connection, "SHOW VARIABLES LIKE 'restrict_fk_on_non_standard_key'"):
                 query(connection, "SET SESSION restrict_fk_on_non_standard_key=OFF")
             yield connection
 
@@ -90,11 +94,11 @@ class RowsRefused(StepError):
 
 
 class _TooLarge(Exception):
-    """The transaction must be retried with a smaller batch."""
+    """Signals that the transaction must be retried with a smaller batch."""
 
 
 class _EmptyEnum(Exception):
-    """The warnings may be caused by the ENUM error value, which is dumped as an empty string."""
+    """Signals that a batch's warnings may come from the ENUM error value, which is dumped as an empty string."""
 
 
 def load_rows(
@@ -110,7 +114,7 @@ def load_rows(
     """
     with target.session() as connection:
         plan = with_known_time_zones(connection, plan, missing)
-    # A chunk has the table name from the backup, but the LOAD DATA statement may target a staging schema.
+    # Key the tables by their names in the backup, as chunks do. The load itself may target a staging schema.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
     statements = {name: load_statements_for(table) for name, table in filled.items()}
     zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
@@ -119,7 +123,7 @@ def load_rows(
         group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
     limit = min(TRANSACTION_BYTES, group_limit // 8)
     todo = [chunk for chunk in plan.chunks if chunk.file in unfinished]
-    # Start with the largest chunks, so that a large chunk is not left loading alone at the end.
+    # Start with the largest chunks, so that all connections finish at about the same time.
     todo.sort(key=lambda chunk: chunk.data_bytes, reverse=True)
     queue: SimpleQueue[ChunkFile] = SimpleQueue()
     for chunk in todo:
@@ -162,7 +166,7 @@ def load_rows(
 
 
 def _mark_damaged(target: Target, restore: Restore, chunk: ChunkFile) -> None:
-    """Record whether rows from a damaged chunk were committed, so that such a restore is never reported as complete."""
+    """Mark the restore as failed if rows from a damaged chunk were committed, so that it is never reported as done."""
     with target.session() as connection:
         if restore_state.unfinished_chunks(connection, restore).get(chunk.file):
             staged = restore.phase in restore_state.REPLACE_PHASES
@@ -208,7 +212,7 @@ def load_chunk(
         DamagedChunk: The chunk does not match the dump's metadata. No further rows of it are committed.
         StepError: The server could not store the rows unchanged.
     """
-    # ALLOW_INVALID_DATES changes how expressions convert text. Tables with expressions use it only as a fallback.
+    # ALLOW_INVALID_DATES changes how expressions convert text, so try tables with expressions without it first.
     mode = "NO_AUTO_VALUE_ON_ZERO" if statement.computed else SQL_MODE
     while True:
         logged = not is_alone()
@@ -258,7 +262,7 @@ def _load(
                 count += load_batch(connection, chunk.file, statement, batches)
                 added = batches.size
                 size += added
-                # Reading ahead reaches the end of the stream, and so detects a damaged file, before the last commit.
+                # Read ahead before committing, so that a damaged file is detected before its last batch is committed.
                 more = batches.next_batch(limit)
             if not more and chunk.rows is not None and count != chunk.rows:
                 raise DamagedChunk(
@@ -301,7 +305,8 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
         if len(values) < len(warnings):
             if warning_count > len(warnings):
                 query(connection, "ROLLBACK")
-                raise _TooLarge  # Warnings that were not listed may concern loaded values.
+                # SHOW WARNINGS was truncated and may omit a warning about a changed value, so retry with fewer rows.
+                raise _TooLarge
             warnings, warning_count = values, len(values)
         messages = [f"{row[2]} ({row[1]})" for row in warnings if row[0] != "Note" and row[1] != _DEPRECATED]
         truncated = [row for row in warnings if row[1] == _DATA_TRUNCATED]
@@ -312,8 +317,9 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
             if counted and warning_count >= _MAX_WARNINGS:
                 query(connection, "ROLLBACK")
                 raise _TooLarge
-            # Any other warning makes the warning count differ from the ENUM count, even if SHOW WARNINGS omits it.
-            others = len(warnings) - len(truncated)  # Deprecation warnings and notes are listed first.
+            # Accept the batch only if the number of remaining warnings equals the number of empty ENUM values.
+            # This also catches unrelated warnings that SHOW WARNINGS omits.
+            others = len(warnings) - len(truncated)  # Deprecation warnings and notes come first, so none is omitted.
             if counted and warning_count - others == int(query(connection, f"SELECT {EMPTY_ENUMS}")[0][0]):
                 return rows
         if messages:

@@ -37,9 +37,10 @@ _STRICT_SECONDARIES = (
 
 
 def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, accept_missing: bool = False) -> None:
-    """Check the target against the backup's settings. An empty cluster adopts any setting not in its mycnf.
+    """Check that the target cluster is compatible with the backup's server settings, and apply them if it is empty.
 
-    A cluster that has data keeps its settings, and the differences are logged.
+    An empty cluster takes over every setting that its `mycnf` does not set. A cluster that has data keeps its settings,
+    and the differences are logged.
 
     Args:
         replay: Whether the binlog archive will be replayed after the load.
@@ -62,7 +63,7 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
         if is_empty and not target.others and not reasons:
             extensions.install(connection, source)
         if source.plugins and not accept_missing:
-            # Accounts may be skipped in a cluster that has data.
+            # If the cluster has data, the accounts may be skipped, so do not require their plugins and privileges.
             needed = plan if is_empty else replace(plan, users="")
             reasons += extensions.unmet_needs(
                 needed, on_members(target, read_settings), all_possible=replay and bool(target.others)
@@ -84,14 +85,15 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
 
 
 def had_partial_revokes(plan: RestorePlan) -> bool:
-    """Return whether the source had partial_revokes ON. This is known even for backups without recorded settings."""
+    """Return whether the source had `partial_revokes` ON, using the dump's metadata if no settings were recorded."""
     return plan.settings.variables.get("partial_revokes") == "ON" or bool(plan.instance.rest.get("partialRevokes"))
 
 
 def has_strict_secondary(target: Target) -> bool:
-    """Return whether a secondary would leave the group when it applies a table that needs innodb_strict_mode=OFF.
+    """Return whether the applier of any secondary runs with `innodb_strict_mode=ON`.
 
-    The group's applier keeps the value that it started with, and cannot be restarted separately (error 3139).
+    Such a secondary leaves the group when it applies a table definition that is valid only with the setting off. The
+    applier keeps the value that it started with, and cannot be restarted on its own (error 3139).
     """
     strict = on_members(target, lambda connection: ("ON",) in query(connection, _APPLIER_STRICT_MODE))
     return any(strict[:-1])

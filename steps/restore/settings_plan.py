@@ -24,12 +24,16 @@ _COLUMN = re.compile(r"^  `", re.MULTILINE)
 
 
 def differences(source: Mapping[str, str], target: Mapping[str, str], names: Iterable[str]) -> dict[str, str]:
-    """Return the source's settings that differ on the target. A limit is included only if the target's is stricter."""
+    """Return the source's settings that differ on the target.
+
+    A setting that is a limit is included only if the target's value is stricter.
+    """
 
     def is_needed(name: str) -> bool:
         if same_value(source[name], target[name]):
             return False
-        if name == "innodb_page_size":  # Larger pages allow larger rows, but no compression above 16 KiB.
+        # A smaller page size may not fit the rows, and a page size above 16 KiB does not support compression.
+        if name == "innodb_page_size":
             return int(source[name]) > _bytes(target[name]) or _bytes(target[name]) > int(DEFAULTS[name])
         if name in ("max_allowed_packet", TRANSACTION_LIMIT):
             return (int(source[name]) or float("inf")) > (int(target[name]) or float("inf"))
@@ -54,10 +58,11 @@ def as_parameter(settings: Mapping[str, str]) -> str:
 
 
 def startup_conflicts(plan: RestorePlan, target: Mapping[str, str], *, replay: bool) -> list[str]:
-    """Return the reasons to refuse a target whose settings cannot be changed while it runs."""
+    """Return a refusal reason for each conflict between the backup and the target's startup-only settings."""
     source, reasons = plan.settings.variables, []
     initial = differences(source, target, INITIAL)
-    if not plan.whole:  # Restoring selected schemas lets users move data to a server with different settings.
+    # Be more lenient for a partial restore, which is how users move data to a server with different settings.
+    if not plan.whole:
         folds = target.get("lower_case_table_names") == "1" and any(t.name != t.name.lower() for t in plan.tables)
         initial = {name: value for name, value in initial.items() if name == "lower_case_table_names" and folds}
     if initial:
@@ -76,9 +81,13 @@ def startup_conflicts(plan: RestorePlan, target: Mapping[str, str], *, replay: b
 
 
 def may_need_lenient_mode(plan: RestorePlan, *, replay: bool) -> bool:
-    """Return whether a table may be invalid with innodb_strict_mode=ON: it has storage options, or many columns."""
+    """Return whether the restore may need `innodb_strict_mode=OFF` to create a table.
+
+    This applies only if the source had the setting off. Tables with storage options or many columns are at risk, and so
+    is any table that a replay creates.
+    """
     source = plan.settings.variables
-    # A row can use half a page, and each column stores less than 800 bytes in the row.
+    # Count the columns that always fit: a row can use half a page, and a column takes under 800 bytes of it.
     safe_columns = min(int(source.get("innodb_page_size", 16384)), 16384) // 2 // 800 - 1
     return source.get("innodb_strict_mode") == "OFF" and (
         replay or any(_STORAGE_OPTION.search(t.ddl) or len(_COLUMN.findall(t.ddl)) > safe_columns for t in plan.tables)
@@ -86,19 +95,23 @@ def may_need_lenient_mode(plan: RestorePlan, *, replay: bool) -> bool:
 
 
 def settings_to_deploy(plan: RestorePlan, given: str, existing: Object | None, *, replay: bool) -> str:
-    """Return the `mycnf` parameter for deploy-cluster, which refuses to change the mycnf of an existing cluster."""
+    """Return the `mycnf` parameter to pass to deploy-cluster.
+
+    The backup's settings are added only for a new cluster, because deploy-cluster refuses to change the `mycnf` of an
+    existing one.
+    """
     if existing is None:
         return new_cluster_settings(plan, given, replay=replay)
     with suppress(Refused):
         if my_cnf(new_cluster_settings(plan, given, replay=replay)) == existing["spec"].get("mycnf"):
-            return ""  # An earlier run of this restore created the cluster.
+            return ""  # An earlier run of this restore already created the cluster with these settings.
     return given
 
 
 def new_cluster_settings(plan: RestorePlan, given: str, *, replay: bool, copied: str = "") -> str:
-    """Return the `mycnf` parameter of a new cluster: the given settings, plus the source's values for the others.
+    """Return the `mycnf` parameter of a new cluster: the `given` settings, completed with the source's settings.
 
-    partial_revokes is omitted, because the restore enables it after the operator has created its accounts.
+    `partial_revokes` is omitted, because the restore enables it after the operator has created its accounts.
 
     Args:
         copied: The option file that the cluster gets through `like`. Its settings count as given.
@@ -125,7 +138,7 @@ def _needs_native_password(plan: RestorePlan) -> bool:
 
 
 def uses_plugin(plan: RestorePlan, name: str) -> bool:
-    """Return whether an account or a FULLTEXT index of the backup names a plugin."""
+    """Return whether any account or FULLTEXT index in the backup uses the given plugin."""
     use = re.compile(rf"(?:IDENTIFIED WITH|WITH PARSER) ['`\"]?{re.escape(name)}\b")
     return any(use.search(text) for text in (plan.users, *(table.ddl for table in plan.tables)))
 

@@ -20,10 +20,10 @@ MAX_PAUSE_SECONDS = 5.0
 PATIENCE_SECONDS = 300.0
 
 IDLE_SECONDS = 20
-"""The server ends the session after this idle time, which releases its table locks if the step's node is lost."""
+"""Idle time after which the server closes the session, so that its table locks are released if the node is lost."""
 
 _SESSION_LOCK = f"{LOCK}.swap"
-"""A killed run's last statement can still be running. This named lock makes the next session wait for it."""
+"""A named lock that makes a new session wait for any statement that a killed run left running."""
 
 _LOCK_ERRORS = (1205, 1213)
 
@@ -35,7 +35,9 @@ class TryAgain(Exception):
 
 
 def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[Any], Result]) -> Result:
-    """Call `work` in a new session until it gets its locks. `work` must be able to resume after any statement.
+    """Call `work` in a new session, and retry whenever it times out waiting for a lock.
+
+    `work` can be interrupted after any statement, so it must be safe to call again.
 
     Raises:
         Temporary: Other sessions held locks in `schemas` for PATIENCE_SECONDS, or the server is unavailable.
@@ -67,9 +69,9 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[A
 
 
 def lock_tables(connection: Any, tables: Collection[Name]) -> None:
-    """Take write locks on tables, and on those that their triggers use."""
-    # With the binary log on, locking MyISAM and InnoDB tables together fails the GTID consistency check (error 1785).
-    # LOCK TABLES is never logged, so nothing is hidden from other members.
+    """Take write locks on the given tables. MySQL also locks the tables that their triggers use."""
+    # Turn the binary log off, or locking MyISAM and InnoDB tables together would violate GTID consistency (error 1785).
+    # This does not affect replication, because LOCK TABLES is never logged.
     query(connection, "SET sql_log_bin = 0")
     query(connection, f"LOCK TABLES {', '.join(f'{qualified(table)} WRITE' for table in tables)}")
     query(connection, "SET sql_log_bin = 1")

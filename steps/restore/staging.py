@@ -48,7 +48,10 @@ class TemporaryNames:
 
     @property
     def schemas(self) -> dict[str, str]:
-        """Staging schema names, keyed by live schema. A grant on ``shop%`` must not match these names."""
+        """Staging schema names, keyed by live schema.
+
+        They do not start with the live name, so that a wildcard grant such as ``shop%`` does not match them.
+        """
         scope = self.restore.scope
         live = sorted(scope.schemas | {schema for schema, _ in scope.tables})
         return {schema: f"{self.prefix}{number}" for number, schema in enumerate(live)}
@@ -62,11 +65,11 @@ class TemporaryNames:
         return self.schemas[table[0]], table[1]
 
     def incoming(self, table: Name) -> Name:
-        """Return the temporary name that a new table with triggers has just before the swap."""
+        """Return the temporary name of a new table in the live schema. Only tables with triggers need one."""
         return table[0], self.of("new", table[1])
 
     def outgoing(self, table: Name) -> Name:
-        """Return the temporary name that a replaced view, or an old table with triggers, has just after the swap."""
+        """Return the temporary name that the swap gives to a replaced view or to an old table that has triggers."""
         return table[0], self.of("old", table[1])
 
 
@@ -113,7 +116,7 @@ def create_schema_statement(schema: SchemaPlan) -> str:
 
 @dataclass(frozen=True, slots=True)
 class StagedTable(TablePlan):
-    """A table whose `meta` points to a staging schema."""
+    """The plan for a table that is loaded into a staging schema instead of `live_schema`."""
 
     live_schema: str
 
@@ -126,13 +129,14 @@ class StagedTable(TablePlan):
 def staged_plan(plan: RestorePlan, names: TemporaryNames) -> RestorePlan:
     """Return a plan that creates the same tables and views in the staging schemas, without stored programs.
 
-    Foreign keys to other tables are left out until the swap: they would restrict changes to live parent rows.
+    Foreign keys to tables outside the plan are not added until the swap, because they would block changes to the live
+    parent rows.
     """
     return relocated_plan(plan, names.schemas)
 
 
 def relocated_plan(plan: RestorePlan, staging_schemas: Mapping[str, str]) -> RestorePlan:
-    """Like `staged_plan`, with the name of each schema's counterpart given by `staging_schemas`."""
+    """Return a plan like that of `staged_plan`, using `staging_schemas` to map each schema to its new name."""
     loaded = {live_name(table) for table in plan.tables}
     whole = {schema.name: staging_schemas[schema.name] for schema in plan.schemas if not schema.partial}
     views = {(s.name, view.name.removeprefix(f"{s.name}.")) for s in plan.schemas for view in s.views}

@@ -74,8 +74,8 @@ PRIMARY_SECONDS = 120.0
     "--grow-to",
     type=click.IntRange(1, 9),
     default=1,
-    help="Number of servers to scale a single-server cluster to after the load, if create is set. The new servers "
-    "clone the first.",
+    help="Final number of servers. If create is set, a single-server cluster is scaled up after the load, and the new "
+    "servers clone the first one.",
 )
 @option(
     "--keep-events-disabled",
@@ -188,7 +188,7 @@ def restore(
             accept_missing=accept_missing,
             keep_events_disabled=keep_events_disabled,
         )
-        # Only Tiphys backups are pruned, so other dumps need no lease and their folders are not written to.
+        # Take a lease only on Tiphys backups. Other dumps are never pruned, and nothing is written next to them.
         with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():
             outputs = on_primary(kube, cluster, work, is_alone, foreign=not found.ours)
         outputs = replaced(outputs, left_out=found.left_out)
@@ -256,7 +256,7 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
         topology = read_topology(kube, cluster, credentials=credentials)
         release_servers(kube, topology, credentials)
         primary = topology.primary
-        # Other members report a failed primary for a few more seconds, so check the primary's own view.
+        # Ask the primary itself, because other members still list a failed primary for a few seconds.
         own = topology.views.get(primary.pod) if primary is not None else None
         if primary is not None and own is not None and own.writable:
             return primary.address

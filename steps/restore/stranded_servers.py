@@ -27,10 +27,11 @@ ANNOTATION = "tiphys.dev/recovery-channel-removed"
 PENDING = "pending"
 """Value of the pod annotation while the replication channel is being removed.
 
-If the step is killed during the removal, this value ensures that its next run still notifies the operator.
+If the step is killed during the removal, the next run finds this value and knows that it must still notify the
+operator.
 """
 RESTART_SECONDS = 300.0
-"""Timeout for an unreachable server. Kubernetes delays a container restart by at most five minutes."""
+"""How long to wait for an unreachable server. Kubernetes delays a container restart by at most five minutes."""
 
 
 def release_servers(kube: Kube, topology: Topology, credentials: Credentials) -> None:
@@ -56,7 +57,10 @@ def wait_for_servers(kube: Kube, cluster: str, credentials: Credentials, seconds
 
 
 def clean_up_servers(kube: Kube, cluster: str, primary: Target) -> None:
-    """Remove a finished recovery's channel and settings from all servers, even those that were down when it ended."""
+    """Remove a finished recovery's replication channel and temporary settings from all servers.
+
+    This includes the servers that were down when the recovery ended.
+    """
     with primary.session() as connection:
         state = read_recovery(connection)
     if state is None:

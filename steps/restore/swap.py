@@ -1,11 +1,12 @@
-"""Swaps staged tables for live ones with one atomic RENAME TABLE.
+"""Replaces live tables with staged tables in one atomic RENAME TABLE.
 
-A table without triggers moves directly between schemas. MySQL refuses that for a table with triggers. Such a new table
-is moved into the live schema under a temporary name before the swap, and such an old table is moved out after it.
+MySQL cannot move a table that has triggers to another schema. A new table with triggers is therefore moved into the
+live schema under a temporary name before the swap. An old table with triggers is moved out after the swap. All other
+tables move directly between schemas.
 
-All of this happens under LOCK TABLES, so clients normally see no intermediate state. However, the locks are lost if
-the session ends. Each step therefore leaves the live tables usable, and is derived from the current state of the
-schemas so that a repeated run can continue.
+All of this happens under LOCK TABLES, so clients normally see no intermediate state. However, the locks are lost if the
+session ends. Each step therefore leaves the live tables usable, and starts from the current state of the schemas so
+that a repeated run can continue.
 """
 
 from __future__ import annotations
@@ -82,7 +83,8 @@ class Swap:
         lock_tables(connection, self._to_lock(catalog))
         locked = self._read(connection)
         if replace(locked, schemas=catalog.schemas) != catalog:
-            raise TryAgain  # DDL ran before the lock was granted, so the recorded definitions may be outdated.
+            # Start over, because DDL ran before the lock was granted and may have changed the definitions.
+            raise TryAgain
         if self._swapped not in locked.tables:
             self._prepare(connection, locked)
             self._rename(connection, self._read(connection))
@@ -106,12 +108,12 @@ class Swap:
         return table[1].startswith(self._names.prefix)
 
     def _is_old(self, table: Name) -> bool:
-        """Return whether an existing table is one that the swap replaces."""
+        """Return whether the swap replaces this existing table."""
         scope = self._restore.scope
         return (table[0] in scope.schemas or table in scope.tables) and not self._is_temporary(table)
 
     def _location(self, table: Name, catalog: Catalog) -> Name:
-        """Return the name of a new table before the swap."""
+        """Return the current name of a new table that has not been swapped in yet."""
         for name in (self._names.incoming(table), self._names.staged(table)):
             if name in catalog.tables:
                 return name
@@ -150,7 +152,7 @@ class Swap:
         parents |= {item.parent for item in catalog.references if item.child in own}
         children = {item.child for item in catalog.references if item.parent in own or item.parent in self._new}
         children |= set(map(swap_children.child_of, self._child_keys())) & catalog.tables
-        # A parent table outside the catalog may not exist. LOCK TABLES implicitly takes a weaker lock on it.
+        # Omit parent tables that are not in the catalog, since they may not exist. MySQL locks them implicitly.
         return sorted(own | children | parents & catalog.tables | self._new & catalog.views)
 
     def _prepare(self, connection: Any, catalog: Catalog) -> None:
@@ -158,12 +160,12 @@ class Swap:
             location = self._location(table, catalog)
             if table in catalog.tables:
                 swap_constraints.carry_over_counter(connection, table, location)
-            # Defer foreign keys to old tables that are not in the backup, because the keys would follow the rename.
+            # Add keys to old tables that are not in the backup only after the swap, or they would follow the rename.
             keys = [key for key in self._outward[table] if not self._is_old(key.parent)]
             if location == self._names.staged(table):
                 self._add_missing_keys(connection, location, keys, catalog)
-        # Replacing a CHECK constraint can give an old table its first trigger.
-        # The table then stays in the schema longer, which can cause more name collisions.
+        # Repeat until no collision is left, because replacing a CHECK constraint adds triggers to the old table.
+        # A table with triggers stays in the live schema longer, so more of its constraint names can collide.
         while checks := sorted(old for old, _ in self._collisions(catalog) if old.kind == CHECK):
             for check in checks:
                 move = swap_constraints.check_move(connection, check)
@@ -182,7 +184,7 @@ class Swap:
                 swap_triggers.create_stand_in(connection, trigger, incoming, self._names)
 
     def _collisions(self, catalog: Catalog) -> list[tuple[Attached, Attached]]:
-        """Return the old and new constraints that would have the same name in the live schema at the same time."""
+        """Return the pairs of old and new constraints whose names would collide in the live schema during the swap."""
         staying = catalog.tables_with_triggers()
         old = {each.identity: each for each in catalog.attached if self._is_old(each.table)}
         return [
@@ -224,7 +226,8 @@ class Swap:
             for move in aside.of("table")
         }
         old = {*final, *final.values()}
-        # Old rows must not restrict live rows. The keys of live children have followed the rename, and are added again.
+        # Drop all foreign keys between old and live tables, so that old rows cannot block changes to live rows.
+        # The keys of live child tables followed the rename to the old tables. They are recreated later.
         for key in sorted(item for item in catalog.references if (item.child in old) != (item.parent in old)):
             query(connection, f"ALTER TABLE {qualified(key.child)} DROP FOREIGN KEY {quoted(key.name)}")
         for trigger in sorted(item for item in catalog.attached if item.kind == TRIGGER and item.table in final):
@@ -235,7 +238,7 @@ class Swap:
         catalog = self._read(connection)
         swap_children.add_missing(connection, self._child_keys(), catalog)
         for trigger in swap_triggers.waiting_triggers(self._triggers, self._names, catalog.attached):
-            # Triggers with another collation need ALTER DATABASE first, which is not allowed under LOCK TABLES.
+            # Skip triggers that need another database collation, because ALTER DATABASE fails under LOCK TABLES.
             if has_collation(connection, trigger.table[0], trigger.database):
                 swap_triggers.hand_over(connection, trigger, self._names, catalog.attached)
         for table, keys in _by_table(

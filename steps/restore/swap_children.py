@@ -1,7 +1,7 @@
-"""Foreign keys from tables that stay to tables that are swapped.
+"""Preserves the foreign keys that point to swapped tables from tables outside the swap.
 
-RENAME TABLE makes such a key follow the old table. The swap records it first, and then drops it and adds it again while
-it holds the locks. Both statements change only metadata.
+After RENAME TABLE, such a key points to the old table. The swap therefore records the key beforehand, and drops and
+recreates it while the tables are locked. Both statements change only metadata.
 """
 
 from __future__ import annotations
@@ -18,7 +18,10 @@ from steps.restore.staging import ForeignKey, Name, TemporaryNames, foreign_keys
 from steps.restore.swap_catalog import Catalog, read_catalog
 
 KEPT, LOST = "child-key", "lost-key"
-"""The kinds of recorded keys: those that exist before the swap, and those that were dropped with their parent."""
+"""The `kind` values of recorded foreign keys.
+
+A `KEPT` key exists before the swap. A `LOST` key was dropped together with its parent table.
+"""
 
 _INDEXES = (
     "SELECT index_name FROM information_schema.statistics WHERE table_schema = %s AND table_name = %s"
@@ -34,10 +37,10 @@ class ChildKey(NamedTuple):
         return f"{self.key.name} of {'.'.join(self.child)}"
 
     def move(self, connection: Any, kind: str) -> Move:
-        """Return the statements that drop the key and add it again.
+        """Return the statements that drop and recreate the foreign key.
 
-        ADD FOREIGN KEY rebuilds an index that MySQL generated for an earlier key. Renaming the index to its own name
-        marks it as explicit, which prevents that.
+        ADD FOREIGN KEY would rebuild an index that MySQL generated for an earlier key. To prevent the rebuild, the
+        statement also renames the index to its own name, which marks the index as user-defined.
         """
         indexes = query(connection, _INDEXES, [*self.child, self.key.columns[0]])
         kept = "".join(f", RENAME INDEX {quoted(name)} TO {quoted(name)}" for (name,) in indexes)
@@ -52,7 +55,7 @@ def child_of(move: Move) -> Name:
 
 
 def read_child_keys(connection: Any, parents: Collection[Name]) -> list[ChildKey]:
-    """Return the foreign keys that other tables have to `parents`, which need not exist."""
+    """Return the foreign keys that point from other tables to `parents`. The parent tables do not have to exist."""
     references = read_catalog(connection, {schema for schema, _ in parents}).references if parents else frozenset()
     return [
         ChildKey(child, key)
@@ -63,7 +66,7 @@ def read_child_keys(connection: Any, parents: Collection[Name]) -> list[ChildKey
 
 
 def add_missing(connection: Any, moves: Iterable[Move], catalog: Catalog) -> None:
-    """Add the recorded keys that their tables lack. The tables must be locked."""
+    """Recreate each recorded foreign key that is missing from its table. The tables must be locked."""
     present = {(item.child, item.name.lower()) for item in catalog.references}
     for move in moves:
         child, name = child_of(move), json.loads(move.name)[1]
@@ -72,7 +75,10 @@ def add_missing(connection: Any, moves: Iterable[Move], catalog: Catalog) -> Non
 
 
 def rehearse(connection: Any, item: ChildKey, names: TemporaryNames) -> str:
-    """Try a key between an empty copy of its child and the staged parent. Return the server's error, if any."""
+    """Test whether a foreign key can refer to the staged parent table. Return the server's error, or "".
+
+    The test uses an empty copy of the child table.
+    """
     import mysql.connector
 
     parent = names.staged(item.key.parent)

@@ -30,7 +30,10 @@ _BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigint": 64}
 
 
 def planned_constraints(plan: RestorePlan) -> tuple[set[Attached], dict[Name, list[ForeignKey]]]:
-    """Return all constraints of the backup's tables, and each table's foreign keys to tables outside the plan."""
+    """Return the constraints of all planned tables, and a map from each table to its foreign keys to other tables.
+
+    The map contains only foreign keys whose parent table is outside the plan.
+    """
     loaded = {live_name(table) for table in plan.tables}
     named = set()
     outward = {}
@@ -96,7 +99,7 @@ def _read_check(connection: Any, check: Attached) -> re.Match[str]:
 
 
 def carry_over_counter(connection: Any, old: Name, new: Name) -> None:
-    """Make the new table continue after the last auto-increment value of the old one.
+    """Copy the old table's auto-increment counter to the new table, so that no value is generated twice.
 
     Raises:
         Refused: The old table has generated values that the new column cannot hold.
@@ -105,7 +108,7 @@ def carry_over_counter(connection: Any, old: Name, new: Name) -> None:
 
 
 def raise_counter(connection: Any, old: Name, new: Name, counter: int) -> None:
-    """Like `carry_over_counter`, with a given next value. `old` is used only in the error message."""
+    """Raise the auto-increment counter of table `new` to `counter`. `old` is used only in the error message."""
     if counter == 1 or counter <= _counter(connection, new):
         return
     columns = query(
@@ -116,7 +119,7 @@ def raise_counter(connection: Any, old: Name, new: Name, counter: int) -> None:
     )
     for data_type, column_type in columns:
         bits = _BITS.get(str(data_type), 64) - ("unsigned" not in str(column_type))
-        # An exhausted counter generates the largest value again.
+        # A counter beyond the column's range would generate the largest value repeatedly, so refuse it.
         if counter >= 2**bits:
             raise Refused(
                 f"The next auto-increment value of {'.'.join(old)} is {counter}, but the backup's column is "
@@ -126,6 +129,6 @@ def raise_counter(connection: Any, old: Name, new: Name, counter: int) -> None:
 
 
 def _counter(connection: Any, table: Name) -> int:
-    # information_schema.tables caches this value; SHOW CREATE TABLE does not.
+    # Read the counter from SHOW CREATE TABLE, because `information_schema.tables` returns a cached value.
     found = _COUNTER.search(blank_quoted(str(query(connection, f"SHOW CREATE TABLE {qualified(table)}")[0][1])))
     return int(found[1]) if found else 1

@@ -1,7 +1,8 @@
-"""Views, routines, libraries and events of a schema that is replaced as a whole.
+"""Replaces the views, routines, libraries and events of a schema that is restored as a whole.
 
-MySQL cannot swap these together with the tables. They are tried in the staging schema first, and replaced right after
-the swap. Views are replaced atomically, and unchanged routines are left alone, so that clients can keep using both.
+MySQL cannot swap these objects together with the tables. They are first created in the staging schema as a test, and
+then replaced right after the swap. Views are replaced atomically and unchanged routines are not touched, so clients can
+keep using them.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from steps.restore.staging import TemporaryNames, create_schema_statement, quali
 from steps.restore.swap_catalog import read_catalog
 
 _ORDER = (("library",), ("function", "procedure"))
-"""A routine can use a library of any schema, so all libraries come first."""
+"""The order in which stored programs are created. Libraries are first, because routines depend on them."""
 
 _CREATE = re.compile(r"^((?:/\*!\d+ )?CREATE) ")
 _DROP = re.compile(r"(?:/\*!\d+ )?DROP ")
@@ -54,7 +55,10 @@ def rehearse_programs(
 
 
 def has_collation(connection: Any, schema: str, statement: str) -> bool:
-    """Return whether a schema has the collation in a CREATE or ALTER DATABASE statement, or the statement has none."""
+    """Return whether a schema already has the collation that a CREATE or ALTER DATABASE statement sets.
+
+    The result is also true if the statement sets no collation.
+    """
     found = re.search(r"CHARACTER SET (\w+)(?: COLLATE (\w+))?", statement.rpartition("`")[2])
     if not found:
         return True
@@ -76,7 +80,7 @@ def replace_programs(connection: Any, plan: RestorePlan, missing: MissingObjects
     for schema in _whole(plan):
         created = create_schema_statement(schema)
         live_definition = str(query(connection, f"SHOW CREATE DATABASE {quoted(schema.name)}")[0][1])
-        # ALTER DATABASE waits for every transaction in the schema, so it runs only if it changes something.
+        # Run ALTER DATABASE only if the options differ, because it waits for every transaction in the schema.
         if live_definition.rpartition("`")[2] != created.rpartition("`")[2]:
             alter_schema(connection, schema.name, created)
     live = [move for schema in _whole(plan) for move in displaced_tables.stored_programs(connection, schema.name)]
@@ -115,7 +119,7 @@ def _replace_views(connection: Any, plan: RestorePlan, missing: MissingObjects) 
     views = dependents_first(plan.schemas)
     refused = [(schema, view) for schema, view in reversed(views) if not created(schema, view)]
     again = {view for schema, view in reversed(refused) if not created(schema, view)}
-    # Recreate the underlying views too.
+    # Also recreate the views that the rejected views are based on.
     # If a view's definer does not exist, dependent views can be created only on top of the view's placeholder.
     for schema, view in views:
         if any(quoted(view.name.removeprefix(f"{schema}.")) in other.ddl for other in again):

@@ -1,9 +1,9 @@
 """Keeps a new table's triggers in force throughout the swap.
 
 Trigger names are unique per schema, and MySQL cannot rename a trigger. The new table therefore goes live with
-stand-ins, which have the same bodies under temporary names. Once the old triggers are dropped, each real trigger is
-created and then its stand-in is dropped. A stand-in does nothing if its real trigger exists, so a write runs the body
-once even if the restore is killed between those two statements.
+stand-ins, which are copies of its triggers under temporary names. Once the old triggers are dropped, each real trigger
+is created and then its stand-in is dropped. A stand-in does nothing if its real trigger exists, so the trigger body
+runs only once per write even if the restore is killed between those two statements.
 """
 
 from __future__ import annotations
@@ -112,10 +112,11 @@ def rehearse_triggers(connection: Any, triggers: list[Trigger], names: Temporary
 
 
 def create_stand_in(connection: Any, trigger: Trigger, table: Name, names: TemporaryNames) -> None:
-    """Create a trigger's stand-in on `table`, which is the current name of the new table.
+    """Create a trigger's stand-in (its temporary copy) on the new table, whose current name is `table`.
 
-    The stand-in reads the data dictionary in the client's snapshot. A snapshot from before the swap cannot show
-    whether the real trigger exists, so such a write fails with the error that MySQL uses for a rebuilt table.
+    The stand-in checks whether the real trigger exists by reading the data dictionary in the client's snapshot. If that
+    snapshot is older than the swap, the answer is unknown. The client's write then fails with error 1412, as it would
+    on a rebuilt table.
     """
     import mysql.connector
 
@@ -135,16 +136,16 @@ def create_stand_in(connection: Any, trigger: Trigger, table: Name, names: Tempo
     except mysql.connector.Error as error:
         if error.errno != _PARSE_ERROR:
             raise
-        # The body may end with its own semicolon.
+        # Retry without the added semicolon, because the body may already end with one.
         _create(connection, trigger, table, name, start + end)
 
 
 def hand_over(connection: Any, trigger: Trigger, names: TemporaryNames, attached: Collection[Attached]) -> None:
-    """Replace a stand-in on the live table with the real trigger, in the same position. The table must be locked."""
+    """Replace a trigger's temporary copy with the real trigger, keeping the firing order. The table must be locked."""
     stand_in = trigger.stand_in(names)
     if Attached(trigger.table, TRIGGER, trigger.name) not in attached:
         # MySQL 9.7 does not load a table's triggers if the table was also locked implicitly through a foreign key.
-        # Reopen the table to load them. Otherwise PRECEDES fails with error 3011.
+        # FLUSH reopens the table and loads its triggers. Without it, PRECEDES fails with error 3011.
         query(connection, f"FLUSH LOCAL TABLES {qualified(trigger.table)}")
         _create(connection, trigger, trigger.table, trigger.name, f"PRECEDES {stand_in} {trigger.body}")
     query(connection, f"DROP TRIGGER {qualified((trigger.table[0], stand_in))}")

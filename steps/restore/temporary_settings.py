@@ -1,6 +1,7 @@
-"""Server variables that a recovery changes on all members until it ends.
+"""Changes server variables on all members for the duration of a recovery, and reverts them afterwards.
 
-They are persisted, because a server that restarts would otherwise run events before the recovery has reconnected.
+The changes are persisted. Otherwise a server that restarts would run scheduled events before the recovery has
+reconnected.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from steps.restore.rows import Target
 T = TypeVar("T")
 
 APPLY_SECONDS = 600
-"""How long a member may take to catch up before its settings are reverted."""
+"""How long to wait for a member to catch up with the primary before reverting the member's settings."""
 
 
 def remember(connection: Any, state: RecoveryState, names: Iterable[str]) -> None:
@@ -45,7 +46,10 @@ def typed(value: str | int) -> str | int:
 
 
 def persist(target: Target, settings: Mapping[str, str | int]) -> None:
-    """Persist variables on all members, since any may become the primary, and remove leftover recovery channels."""
+    """Run SET PERSIST for `settings` on all members, and remove any leftover recovery channel.
+
+    All members are changed, because any of them may become the primary.
+    """
 
     def set_all(connection: Any) -> None:
         remove_channel(connection)
@@ -56,9 +60,10 @@ def persist(target: Target, settings: Mapping[str, str | int]) -> None:
 
 
 def put_back(target: Target, state: RecoveryState) -> bool:
-    """Revert the variables on all members, and return whether every member was reverted.
+    """Restore the original values of the variables on all members, and return whether that succeeded everywhere.
 
-    Each member first applies what the primary has committed, because it may need the relaxed settings for that.
+    Each member must first catch up with the primary, because it may need the relaxed settings to apply the remaining
+    transactions.
     """
     with target.session() as primary:
         gtids = str(executed(primary))
@@ -90,7 +95,7 @@ def _catches_up(connection: Any, gtids: str) -> bool:
 
 
 def on_members(target: Target, work: Callable[[Any], T]) -> list[T]:
-    """Call `work` with a connection to each member, the primary last. Unreachable secondaries are skipped."""
+    """Call `work` with a connection to each member, ending with the primary. Unreachable secondaries are skipped."""
     results = []
     for host in (*target.others, target.host):
         try:
@@ -113,5 +118,5 @@ def _undo(state: RecoveryState) -> Iterator[tuple[str, list[str | int]]]:
 
 
 def describe_undo(state: RecoveryState) -> str:
-    """Return the SQL that `put_back` runs, so that a user can run it on a server that was missed."""
+    """Return the SQL that reverts the temporary settings, for the user to run on a server that `put_back` skipped."""
     return "; ".join(sql % tuple(map(repr, values)) for sql, values in _undo(state))

@@ -23,14 +23,20 @@ from steps.mysql.connection import query
 
 MARKERS = "restore_unlogged"
 PURGE_ATTEMPTS, PURGE_PAUSE_SECONDS = 10, 0.2
-"""PURGE skips a file that is being read, so it is retried until the archiver has moved to the next file."""
+"""Number of PURGE BINARY LOGS attempts, and the pause between them.
+
+Retries are needed because the statement skips a file while the binlog archiver is still reading it.
+"""
 
 IsAlone = Callable[[], bool]
-"""A thread-safe function that returns whether rows may skip the binary log. Once False, the result stays False."""
+"""A thread-safe callback that returns whether rows may skip the binary log.
+
+Once it has returned False, it always returns False.
+"""
 
 
 class NotAlone(Exception):
-    """A transaction was rolled back, and must be repeated with the binary log."""
+    """Signals that a transaction was rolled back and must be repeated with binary logging enabled."""
 
 
 def never_alone() -> bool:
@@ -55,7 +61,7 @@ def unlogged_load(connection: Any, is_alone: IsAlone) -> Iterator[IsAlone]:
 
 
 def _prepare(connection: Any) -> bool:
-    # This statement is logged even if the table exists, so any earlier clone will lack a purged transaction.
+    # This statement is logged even if the table exists, so an older clone will lack a transaction that was purged.
     query(connection, f"CREATE TABLE IF NOT EXISTS {SCHEMA}.{MARKERS} (id BIGINT AUTO_INCREMENT PRIMARY KEY)")
     return purge_binary_logs(connection)
 

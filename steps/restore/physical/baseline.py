@@ -40,14 +40,17 @@ def cloned_gtids(manifest: Manifest, executed: GtidSet) -> GtidSet:
     cloned = GtidSet({source: ranges for source, ranges in executed.parts.items() if source in after.parts})
     if not (cloned.contains(before) and after.contains(cloned)):
         raise StepError(
-            f"The new server has the transactions '{cloned}', but {manifest.name} has at least '{before}' and at most "
-            f"'{after}'. Do not use this cluster. Delete it and its volume, and restore again."
+            f"The new server has the GTID set '{cloned}', but a clone of {manifest.name} must have at least '{before}' "
+            f"and at most '{after}'. Do not use this cluster. Delete it and its volume, and restore again."
         )
     return cloned
 
 
 def save_baseline(connection: Any, manifest: Manifest, gtids: GtidSet, administrator: str) -> None:
-    """Store the baseline in a new `tiphys` schema. The cloned one is dropped, as it describes runs on the source."""
+    """Store the baseline in a new `tiphys` schema.
+
+    The `tiphys` schema that came with the clone is dropped, because it describes runs on the source cluster.
+    """
     query(connection, f"DROP SCHEMA IF EXISTS {SCHEMA}")
     query(connection, f"CREATE SCHEMA {SCHEMA} CHARACTER SET utf8mb4")
     query(connection, f"CREATE TABLE {TABLE} (id INT PRIMARY KEY, item LONGTEXT NOT NULL)")
@@ -95,7 +98,7 @@ def read_baseline(connection: Any) -> RestorePlan:
 
 
 def as_cloned(backup: Backup, baseline: RestorePlan) -> Backup:
-    """Return a copy of `backup` whose lower and upper GTID bounds are both the exact set that was cloned."""
+    """Return a copy of `backup` with `gtid_executed` and `gtid_after` both set to the GTID set that was cloned."""
     return replace(backup, gtid_executed=baseline.instance.gtid_executed, gtid_after=baseline.instance.gtid_executed)
 
 

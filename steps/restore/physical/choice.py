@@ -30,7 +30,7 @@ def open_backup(bucket: Bucket, name: str) -> PhysicalBackup:
 def unfinished_backup(cluster: Object | None, workflow: str = "") -> str:
     """Return the name of the physical backup that is being restored into a cluster, or an empty string.
 
-    A finished restore also counts if the run `workflow` finished it.
+    If the restore has finished, the name is returned only if `workflow` is the run that finished it.
     """
     finished_by = lookup(cluster, "metadata", "annotations", FINISHED_ANNOTATION) if cluster else None
     return seeded_from(cluster) if not finished_by or finished_by == workflow else ""
@@ -61,7 +61,7 @@ class NewCluster:
         return replace(wanted, version=version_of(manifest, wanted.version), mycnf=mycnf), source
 
     def check(self, backup: Backup) -> None:
-        """Raise StepError if a physical backup cannot serve this request."""
+        """Raise StepError if the requested cluster cannot be created from this physical backup."""
         reasons, existing = list(self.needs_dump), self.kube.find("innodbclusters", self.name)
         if existing and unfinished_backup(existing) != backup.name:
             reasons.append(f"InnoDBCluster {self.name} already exists")
@@ -101,7 +101,8 @@ class NewCluster:
                 found = [parse_backup(backup, read_head(self.bucket, backup))]
             except Temporary:
                 raise
-            except StepError:  # The later dump lookup reports this error, or finds a dump that another tool made.
+            except StepError:
+                # Ignore the error here. The later search for a dump either reports it or finds another tool's dump.
                 return []
         usable = [item for item in found if not item.physical or (backup == "latest" and self.accepts(item))]
         if found and not usable:

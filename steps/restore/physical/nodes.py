@@ -1,4 +1,4 @@
-"""Finds the CPU architectures on which a new cluster could run. The permission to list nodes is optional."""
+"""Finds the CPU architectures on which a new cluster could run, with or without permission to list nodes."""
 
 from __future__ import annotations
 

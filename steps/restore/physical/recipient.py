@@ -28,7 +28,7 @@ AND CAST(user AS BINARY) NOT IN (
 def hold_back(connection: Any) -> None:
     """Keep the source's scheduled events and replication channels from starting after the clone.
 
-    The settings are persisted, because a clone does not overwrite the recipient's persisted variables.
+    The settings are made with SET PERSIST, because the clone does not overwrite persisted variables.
     """
     if query(connection, "SELECT @@global.event_scheduler")[0][0] != "DISABLED":
         query(connection, "SET PERSIST event_scheduler = OFF")
@@ -50,9 +50,9 @@ def watch_clone(connection: Any, donor: str) -> bool:
     status = "SELECT state, source, pid, error_no, error_message FROM performance_schema.clone_status"
     for state, source, session_id, number, message in query(connection, status):
         if state == "In Progress" and donor and source != donor:
-            # Otherwise the server would keep trying the old donor's address for five minutes.
+            # Kill the clone, or the server would keep trying the old donor's address for five minutes.
             log("clone-restarted", old_donor=source, donor=donor)
-            with suppress(mysql.connector.Error):  # The clone may have just failed by itself.
+            with suppress(mysql.connector.Error):  # The clone may have failed in the meantime.
                 query(connection, f"KILL QUERY {session_id:d}")
         if state == "Failed" and source == donor and number in _INCOMPATIBLE:
             raise StepError(
@@ -76,7 +76,7 @@ def remove_channels(connection: Any) -> None:
 
 
 def accepts(address: str, credentials: Credentials) -> bool:
-    """Return whether a server accepts a password. Raise Temporary if it is unavailable."""
+    """Return whether a server accepts the credentials. Raise Temporary if the server is unavailable."""
     try:
         with session(address, SERVER_PORT, credentials):
             return True
@@ -89,9 +89,9 @@ def accepts(address: str, credentials: Credentials) -> bool:
 def admit_operator(connection: Any, operator: Credentials) -> None:
     """Drop the source's cluster metadata, and set the password of the operator's account.
 
-    The operator's sidecar omits this work if it restarts after the clone. It then finds the source's metadata and
-    reports the server as configured, although the operator's account still has the source's password. The password is
-    set last, because the operator starts as soon as it can log in.
+    The operator's sidecar normally does both, but not if it restarts after the clone. In that case it finds the
+    source's metadata and reports the server as configured, although the operator's account still has the source's
+    password. The password is set last, because the operator starts working as soon as it can log in.
     """
     ((was_read_only,),) = query(connection, "SELECT @@super_read_only")
     query(connection, "SET SESSION sql_log_bin = 0")
@@ -104,7 +104,7 @@ def admit_operator(connection: Any, operator: Credentials) -> None:
 
 
 def remove_source_state(target: Target, manifest: Manifest) -> None:
-    """Drop the source cluster's own accounts and channels, and enable the events that were enabled on its primary."""
+    """Drop the source cluster's internal accounts and channels, and re-enable the events that ran on its primary."""
     enabled = {tuple(event) for event in (manifest.physical or {}).get("enabledEvents", ())}
     with target.session() as connection:
         remove_channels(connection)
@@ -112,7 +112,7 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
         for account in query(connection, _FOREIGN_ACCOUNTS):
             query(connection, f"DROP USER {sql_account(account)}")
         for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
-            if event[2].endswith("SIDE_DISABLED"):  # This is the status of every event on a secondary.
+            if event[2].endswith("SIDE_DISABLED"):  # A backup taken from a secondary has this status for every event.
                 alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")
 
 

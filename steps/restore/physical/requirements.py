@@ -65,7 +65,7 @@ def required_settings(manifest: Manifest) -> dict[str, str]:
 
 
 def added_settings(manifest: Manifest, chosen: Mapping[str, str]) -> dict[str, str]:
-    """Return the source's non-default settings, except those in `chosen`, which the new cluster's `mycnf` sets."""
+    """Return the source's non-default settings, except those that the new cluster's `mycnf` sets (`chosen`)."""
     added = differences(manifest.settings.variables, DEFAULTS, [*RESULTS, *LIMITS, TRANSACTION_LIMIT])
     required = required_settings(manifest)
     added |= {name: value for name, value in required.items() if not same_value(value, _MUST_MATCH[name])}

@@ -42,9 +42,12 @@ from steps.restore.rows import Target
 BACKUP_ANNOTATION = "tiphys.dev/physical-backup"
 """Annotation with the name of the physical backup from which a cluster was created."""
 NEXT_PASSWORD = "nextRootPassword"
-"""Root Secret key that holds the new cluster's own password for as long as `rootPassword` holds the backup's."""
+"""The key in the root Secret that temporarily stores the new cluster's password.
+
+It is used while `rootPassword` is set to the password from the backup.
+"""
 STALL_SECONDS = 1800.0
-"""Timeout for a restore that makes no progress. It must allow for image pulls and the recovery after the clone."""
+"""How long a restore may go without progress. It must cover image pulls and crash recovery after the clone."""
 
 
 class HeldBackup(PhysicalBackup):
@@ -128,7 +131,7 @@ def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
     if ":" in api:
         raise Refused("MySQL cannot clone from an IPv6 address. Choose a backup that was made with method=tiphys.")
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        probe.connect((api, 443))  # This only selects a route. Nothing is sent.
+        probe.connect((api, 443))  # Connecting a UDP socket only selects a route and sends nothing.
         host = probe.getsockname()[0]
     with ExitStack() as stack:
         try:
@@ -136,7 +139,8 @@ def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise
-            donor = stack.enter_context(serve(backup, host, 0, login))  # Pods of the local platform share one IP.
+            # Use any free port. The default port can be taken on the local platform, where all pods share one IP.
+            donor = stack.enter_context(serve(backup, host, 0, login))
         yield donor
 
 
@@ -188,11 +192,12 @@ def _donor_secret(kube: Kube, cluster: Object, login: Credentials) -> Iterator[N
 def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, seconds: float) -> Target:
     """Wait until the first server has cloned the backup and become the primary, and return that server.
 
-    The server is prepared for each phase of the clone along the way.
+    While waiting, run the SQL that the server needs in each phase of the clone.
     """
     bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
     for _ in (attempts := poll(seconds, interval=0.5)):
-        if not isinstance(donor.failure, Temporary):  # After an outage of S3, the server reconnects by itself.
+        # Ignore a temporary S3 failure, because the recipient reconnects and resumes by itself.
+        if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
             state = _advance(kube, name, backup, f"{donor.host}:{donor.port}")

@@ -80,8 +80,9 @@ def clone_backup(
 ) -> None:
     """Create a cluster of one server that clones a physical backup from this step's pod.
 
-    Nothing is created if the version, platform, settings or volume size do not fit the backup. A retry starts the copy
-    again in the same cluster. The restore step then replays binlogs, starts the event scheduler and adds servers.
+    Nothing is created if the version, platform, settings or volume size is incompatible with the backup. A retry
+    restarts the clone in the same cluster. Afterwards, the restore step replays binlogs, starts the event scheduler and
+    adds servers.
     """
     kube, run = client.connect(namespace), os.environ.get("TIPHYS_WORKFLOW", "")
     requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
@@ -91,7 +92,8 @@ def clone_backup(
         def build() -> tuple[Object, Object]:
             wanted, source = NewCluster(kube, bucket, cluster, requested, like).plan(opened)
             resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
-            tls.trust_for(kube, resource)  # Raises Refused if the steps could not verify the cluster's certificates.
+            # This call raises Refused if later steps would be unable to verify the cluster's certificates.
+            tls.trust_for(kube, resource)
             if run:
                 resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
             return resource, root_secret(cluster, new_password())
@@ -134,7 +136,8 @@ def finish_clone(
                 if later_settings.get("partial_revokes") == "ON":
                     allow_partial_revokes(target)
                 temporary_settings.remember(connection, state, [*recovery.SETTINGS, *state.source_values])
-                if runs_events:  # The scheduler is off only for the clone, so the recovery must not restore OFF.
+                # The scheduler was turned off only for the clone, so have the recovery set it to ON at the end.
+                if runs_events:
                     temporary_settings.forget(state, ["event_scheduler"])
                     state.settings["event_scheduler"] = "ON"
                 state.save(connection)
