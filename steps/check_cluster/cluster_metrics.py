@@ -13,9 +13,9 @@ from steps.health.backup_status import BackupStatus
 from steps.health.finding import CRITICAL, UNKNOWN, WARNING
 
 NO_BACKUP, BACKUP_UNKNOWN = 0, -1
-"""Values of `backup_timestamp` if the cluster has no usable backup, and if its backups are unknown.
+"""Special values of `backup_timestamp`: the cluster has no usable backup, or its backups could not be read.
 
-The value cannot be omitted instead, because Argo cannot remove a gauge and would keep the previous value.
+A value must always be emitted, because Argo cannot remove a gauge and would keep exporting the previous value.
 """
 
 
@@ -67,7 +67,7 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
         for one in examined
     ]
     entries += [ClusterMetrics(name, checked=0, **_backup_values(status)) for name, status in unchecked.items()]
-    # Skip a warning in `missing`. It says that the ConfigMap tiphys-clusters is unreadable, and names no cluster.
+    # Only critical findings refer to a cluster. A warning means that the ConfigMap tiphys-clusters is unreadable.
     entries += [
         ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
         for name, finding in missing

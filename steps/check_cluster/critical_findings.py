@@ -1,4 +1,4 @@
-"""The output `critical-findings`, from which notifications are built without reading the report."""
+"""The output `critical-findings`, which lets notifications list the findings without reading the report."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ _TEXT_LIMITS = (400, 150, 50)
 def critical_findings(problems: Sequence[tuple[str, Finding]]) -> str:
     """Return the critical findings as a JSON list of at most `MAX_BYTES` bytes.
 
-    If the list is too long, the texts are shortened first. If findings must be dropped as well, each cluster's first
-    finding is kept in preference to any cluster's second.
+    If the list is too long, the texts are shortened first. If that is not enough, findings are dropped, starting with
+    the clusters that have the most findings.
 
     Args:
         problems: Pairs of a cluster name and a finding of any severity.

@@ -103,7 +103,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
         try:
             checked.append(log_findings(examine(kube, name, backups)))
             notice_new_primary(kube, checked[-1].inspection.facts.topology)
-        except StepError as error:  # One cluster's missing Secret or bad certificate must not hide the other clusters.
+        except StepError as error:  # An error such as a missing Secret must not prevent checking the other clusters.
             log("warning-given", message=f"{name} was not checked: {error}")
             unchecked[name] = backup_status(resource, backups, read_backup_limit(kube))
             if isinstance(error, Refused):

@@ -1,6 +1,6 @@
-"""Adapters for calls of earlier releases, and names that the current code no longer needs.
+"""Backward compatibility: adapters for old function signatures, and names that the current code no longer uses.
 
-Only `steps/moved.txt` refers to this package. An adapter takes the current function as `current`, followed by the
-parameters of the earlier release. If only the type of a parameter changed, the adapter uses the current parameter names
-and receives all calls.
+This package is referenced only by `steps/moved.txt`. An adapter takes the current function as `current`, followed by
+the parameters of the old signature. If only a parameter's type has changed, the adapter keeps the current parameter
+names and handles both old-style and new-style calls.
 """

@@ -11,7 +11,7 @@ def kube(current: Callable[..., None], self: Any, connection: Any, namespace: st
     """Accept an `ApiClient` of the official Kubernetes client in place of a `Connection`."""
     from steps.kube.connection import Connection
 
-    # If the module has not been imported, the argument cannot be an ApiClient. Importing it is slow.
+    # Avoid the slow import. If the module has not been imported yet, the argument cannot be an `ApiClient`.
     official = sys.modules.get("kubernetes.client.api_client")
     if official and isinstance(connection, official.ApiClient):
         api, connection = connection, Connection.__new__(Connection)
@@ -22,5 +22,5 @@ def kube(current: Callable[..., None], self: Any, connection: Any, namespace: st
 def schema_plan(
     current: Callable[..., None], self: Any, name: str, files: Any, tables: Any, views: Any, partial: bool = False
 ) -> None:
-    """Accept the schema's SQL as one string in place of its files."""
+    """Accept a single SQL string for `files`, and convert it to a mapping with one file."""
     current(self, name, {f"{name}.sql": files} if isinstance(files, str) else files, tables, views, partial)

@@ -8,7 +8,7 @@ from typing import Any
 
 
 class _AddedParameters:
-    """An adapter for a function whose old signature is the current one without some parameters.
+    """An adapter that lets callers use the old signature of a function that has since gained parameters.
 
     Args:
         names: The old parameters in order, separated by spaces.

@@ -18,14 +18,14 @@ _Function = Callable[..., Any]
 
 
 class _FailOnMissing:
-    """A replacement for `MissingObjects` that stops the restore instead of recording the object."""
+    """A replacement for `MissingObjects` that raises an error as soon as an object cannot be restored."""
 
     def add(self, kind: str, name: str, reason: str) -> None:
         raise StepError(f"Could not restore {kind} {name}: {reason}. Correct the cause and run the restore again.")
 
 
 class _SingleConnection:
-    """A replacement for `Target` that lends one existing connection to one thread at a time."""
+    """A replacement for `Target` that shares one existing connection between threads, one at a time."""
 
     def __init__(self, connection: Any) -> None:
         self._connection = connection
@@ -58,7 +58,7 @@ def load_rows(current: _Function, target: Any, source: Any, plan: RestorePlan, r
 
 
 def grant_privileges(current: _Function, connection: Any, plan: RestorePlan, accounts: list[str]) -> None:
-    """Run the grants on one connection. The current function needs a connection to every member."""
+    """Run the grants on a single connection. `current` is not called, because it needs a connection to every member."""
     grants = (s for s in statements(plan.users) if s.kind and s.kind != "user" and s.name in accounts)
     run_statements(connection, "grants", grants, secret=True)
     log("accounts-restored", accounts=accounts)

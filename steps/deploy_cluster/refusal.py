@@ -24,7 +24,7 @@ def rejection_error(kube: Kube, resource: Object) -> ClusterRejected:
     why = _rejection_reason(kube, str(resource["metadata"]["uid"])) or (
         f"run kubectl describe innodbcluster {target} to see the reason"
     )
-    # Changing the version would not help, because the operator ignores changes until a cluster has been ready once.
+    # The cluster must be deleted, because the operator ignores spec changes until a cluster has first become ready.
     return ClusterRejected(
         f"The operator rejected InnoDBCluster {name} and will not create its servers: {why}. Delete it with kubectl "
         f"delete innodbcluster {target}. Then deploy it again with a different version, or upgrade the operator "

@@ -205,8 +205,10 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     """
     existing = kube.find("innodbclusters", cluster)
     if existing is None:
-        resource = new_cluster(cluster, request)  # Validate first, so that a refusal leaves no Secret behind.
-        tls.trust_for(kube, resource)  # Refuse a cluster whose certificate the steps could not verify.
+        # Validate before creating anything, so that a refused request does not leave a Secret behind.
+        resource = new_cluster(cluster, request)
+        # Refuse the request if the steps would be unable to verify the cluster's certificate.
+        tls.trust_for(kube, resource)
         if kube.find("secrets", secret_name(cluster)) is None:
             kube.create("secrets", root_secret(cluster, new_password()))
             log("secret-created", secret=secret_name(cluster))

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from steps.kube.client import Kube
 
 BACKUP_DUE_HOURS = 30
-"""The default limit, which indicates one missed nightly backup."""
+"""Default maximum age of a backup. An older backup means that a nightly backup was missed."""
 
 BACKUP_SCHEDULE = "nightly-backup"
 _PARAMETER = "max-age-hours"

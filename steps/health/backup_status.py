@@ -18,13 +18,16 @@ if TYPE_CHECKING:
     from steps.kube.client import Object
 
 BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
-"""Backup age that indicates one missed nightly backup. It is the default of `BackupStatus.limit`."""
+"""Default of `BackupStatus.limit`. If the newest backup is older than this, a nightly backup was missed."""
 
 BACKUP_OVERDUE = timedelta(hours=78)
-"""Backup age that indicates three missed nightly backups. It scales with `BackupStatus.limit`."""
+"""If the newest backup is older than this, three nightly backups were missed.
+
+The threshold is scaled in proportion to `BackupStatus.limit`.
+"""
 
 VERIFICATION_DUE = timedelta(days=15)
-"""Verification age that indicates two missed weekly verifications."""
+"""If the newest successful verification is older than this, two weekly verifications were missed."""
 
 
 @dataclass(frozen=True)

@@ -16,9 +16,9 @@ from steps.s3.bucket import Bucket
 GRACE = timedelta(minutes=2)
 """Extra lag that is tolerated so that the schedule has time to start another archiver."""
 FORK_REPORTED = timedelta(hours=1)
-"""Minimum time for which metrics report a binlog history fork.
+"""Minimum time for which the metrics report a fork in the binlog history.
 
-A fork may mean data loss, but a new backup follows within minutes.
+A fork may mean data loss. Without this minimum, the backup that follows within minutes would clear the metric.
 """
 
 
@@ -52,7 +52,7 @@ class BinlogStatus:
 
     @property
     def needs_backup(self) -> bool:
-        """Whether a new backup is needed because the archive cannot be replayed to its end from any existing backup."""
+        """Whether a new backup is needed, because no existing backup can be recovered to the end of the archive."""
         return not self.backup or bool(self.open_gaps)
 
     def has_forked(self, now: datetime) -> bool:
@@ -75,7 +75,8 @@ def read_binlog_status(
 def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> BinlogStatus:
     """Return the state of a binlog history.
 
-    A backup that is ahead of the archive counts as usable, because taking a newer backup would not help.
+    A backup is considered usable even if the archive has not caught up with it yet, because taking another backup would
+    not help.
     """
     history, status = extent.archive.history, extent.status
     usable = [

@@ -20,7 +20,7 @@ from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.s3.bucket import Bucket
 
 CRITICAL_LAG_SECONDS = 3600
-"""Margin above the allowed archive lag at which the finding becomes critical."""
+"""The finding becomes critical if the archive exceeds its allowed lag by this many seconds."""
 _SEE_RUNS = "check the logs of archive-binlogs and schedule-binlogs (`tiphys runs` lists the runs)"
 _BACK_UP = (
     "wait for the schedule to start a backup; if that fails, find the cause with `tiphys runs`, then run "
@@ -52,7 +52,7 @@ def read_archiving(cluster: Object, catalog: Catalog | str) -> Archiving:
 
 
 def judge_archiving(archiving: Archiving, protection: BackupStatus) -> list[Finding]:
-    """Check the binlog archive. Archiving is optional, so disabling it produces only a hint."""
+    """Check the binlog archive. Archiving is optional, so a cluster without it gets a hint instead of a warning."""
     if not archiving.enabled:
         hint = (
             "archiving is off, so a restore loses all writes since the backup; enable it with deploy-cluster binlogs=on"

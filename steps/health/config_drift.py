@@ -21,9 +21,10 @@ _PER_MEMBER = re.compile(
 """Variables that may differ between members: identity, paths and current state. Versions are checked separately."""
 
 _AUTOSIZED = frozenset({"back_log", "host_cache_size", "thread_cache_size"})
-"""Variables that a server derives from max_connections at startup.
+"""Variables that a server derives from `max_connections` at startup.
 
-They differ on members that started before max_connections changed. They are still compared with a configured value.
+They are not compared between members, because they differ on members that started before `max_connections` was changed.
+If the configuration sets them explicitly, they are still compared with the configured value.
 """
 
 
@@ -53,7 +54,7 @@ def judge_members_settings(servers: Sequence[Server]) -> list[Finding]:
 
 
 def _describe_values(values: Mapping[str, str]) -> str:
-    """Name the members that differ from the majority: ``demo-1 has 200, the others 151``."""
+    """Describe which members differ from the majority, as in ``demo-1 has 200, the others 151``."""
     ((usual, count), *_) = Counter(values.values()).most_common()
     exceptions = [f"{pod} has {value!r}" for pod, value in values.items() if value != usual]
     if count == 1:

@@ -9,7 +9,7 @@ CHECK = "divergence"
 
 
 def judge_divergence(comparison: MemberComparison) -> list[Finding]:
-    """Report differences, members that were not compared, and test tables that are no longer needed."""
+    """Report diverged members, members that could not be compared, and leftover test tables that can be dropped."""
     findings = []
     if comparison.differences:
         impact = (

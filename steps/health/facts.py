@@ -37,7 +37,7 @@ class Route:
 
 @dataclass(frozen=True)
 class OpenRestore:
-    """An unfinished restore. `running` is true if any restore is currently active on the server."""
+    """An unfinished restore. `running` is true if a restore, not necessarily this one, is active on the server."""
 
     backup: str
     phase: str

@@ -101,7 +101,10 @@ def judge_mode(servers: Sequence[Server], topology: Topology) -> list[Finding]:
 
 
 def _too_many_connections(facts: Facts, pods: list[str]) -> Finding:
-    """Return the finding for servers that have reached max_connections. The group may be healthy and need no reboot."""
+    """Return the finding for servers that have reached `max_connections`.
+
+    The group itself may be healthy, so the finding does not recommend rebooting the cluster.
+    """
     topology = facts.topology
     others = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items() if pod not in pods)
     return Finding(
@@ -213,8 +216,8 @@ def judge_pods(facts: Facts) -> list[Finding]:
         release = next(
             (command for pod, command in facts.abandoned_pods.items() if reason.startswith(f"pod {pod} ")), ""
         )
-        # Operator 9.1.0-2.2.2 stops handling a deleted pod (on_pod_delete) if it briefly sees two primaries.
-        # This can happen when a primary leaves. Once the pod is removed, the operator rejoins the member.
+        # A deleted pod gets stuck if operator 9.1.0-2.2.2 sees two primaries in `on_pod_delete` during a failover.
+        # Recommend removing the stuck pod's finalizers, after which the operator rejoins the member.
         stuck_impact = "the operator has stopped handling this pod, and the member will not recover automatically"
         findings.append(Finding("pods", WARNING, reason, stuck_impact if release else impact, release or advice))
     return findings

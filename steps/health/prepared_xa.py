@@ -19,7 +19,10 @@ WHERE trx_mysql_thread_id = 0 AND trx_started <= CONVERT_TZ(NOW(), @@time_zone, 
 
 
 def read_long_prepared(connection: Any, seconds: int = LONG_SECONDS) -> tuple[str, ...]:
-    """Return a server's prepared XIDs if any prepared transaction is old. MySQL does not report the age per XID."""
+    """Return all prepared XIDs of a server if any transaction has been prepared for more than `seconds`.
+
+    The result cannot be limited to the old transactions, because MySQL does not report an age per XID.
+    """
     xids = read_prepared(connection)
     return tuple(xids) if xids and query(connection, _DETACHED, [seconds]) else ()
 

@@ -57,7 +57,7 @@ def read_facts(kube: Kube, cluster: str, *, timeout: float = 5.0) -> Facts:
 def read_facts_of_snapshot(
     kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, *, timeout: float = 5.0
 ) -> Facts:
-    """Read the `Facts` of a cluster from a snapshot and its servers, omitting anything that cannot be read."""
+    """Read a cluster's `Facts`, starting from an existing snapshot. Anything that cannot be read is omitted."""
     cluster = name_of(snapshot.cluster)
     expected_routers = int((snapshot.cluster["spec"].get("router") or {}).get("instances", 0))
     status = (snapshot.cluster.get("status") or {}).get("cluster") or {}
@@ -152,10 +152,10 @@ def open_restores(connection: Any) -> list[OpenRestore]:
 
 
 def beyond_primary(connection: Any, gtids: str) -> str:
-    """Return the subset of `gtids` that the connected server still lacks after ERRANT_SECONDS.
+    """Return the subset of `gtids` that the connected server still lacks after `ERRANT_SECONDS`.
 
-    A secondary may commit a transaction just before the primary does, and after a fault the GTID sets can differ for
-    several seconds in a healthy group.
+    The wait avoids false alarms. A secondary may commit a transaction just before the primary does, and after a fault
+    the GTID sets of a healthy group can differ for several seconds.
     """
     for _ in poll(ERRANT_SECONDS, interval=0.5):
         missing = str(query(connection, "SELECT GTID_SUBTRACT(%s, @@global.gtid_executed)", [gtids])[0][0])

@@ -21,7 +21,7 @@ DF_SECONDS = 15.0
 
 
 def read_config(kube: Kube, cluster: str) -> tuple[str | None, str]:
-    """Return the copy of ``spec.mycnf`` in the cluster's ConfigMap and an error message. The copy is None on error."""
+    """Read ``spec.mycnf`` from the cluster's ConfigMap. Return `(text, "")`, or `(None, message)` on error."""
     try:
         return cluster_config.extra_cnf(kube.get("configmaps", cluster_config.config_map_name(cluster))), ""
     except StepError as error:

@@ -37,16 +37,17 @@ RESOURCES = {
     **dict.fromkeys(["innodbclusters", "mysqlbackups"], _MYSQL),
     "selfsubjectaccessreviews": _ACCESS,
 }
-"""Resources that the steps use (plural names), and the API group that serves each."""
+"""The API group of each resource that the steps use, keyed by the resource's plural name."""
 
 CLUSTER_WIDE = ("nodes", "namespaces", "persistentvolumes", "selfsubjectaccessreviews")
 PAGE = 250
 """Page size for lists that may be long."""
 CLUSTER_LABEL = "mysql.oracle.com/cluster"
 NO_REPLICA = "mysql.oracle.com/instance-type!=read-replica"
-"""Label selector that excludes read replicas but includes members that an older operator created without the label.
+"""Label selector that matches group members but not read replicas.
 
-In cluster_objects.py of operator 9.1.0-2.2.2, members have the value `group-member`.
+Operator 9.1.0-2.2.2 labels members as `group-member` (cluster_objects.py), but older operators do not set the label.
+The selector therefore uses `!=`, which also matches pods without the label.
 """
 
 
@@ -223,7 +224,7 @@ class Kube:
         Args:
             command: Program and arguments. No shell is involved unless the command starts one.
             timeout: Seconds after which the connection is closed. The command itself may keep running.
-            stdin: Standard input. The command must detect its end, because some API servers cannot close the stream.
+            stdin: Standard input. The command must not wait for EOF, because some API servers cannot close the stream.
 
         Raises:
             Temporary: The command timed out, or its container stopped while it was running.

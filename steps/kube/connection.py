@@ -118,8 +118,8 @@ def _check_certificates_as_kubectl_does(api: Any) -> None:
 
     class ApiConnection(HTTPSConnection):
         def connect(self) -> None:
-            # urllib3 loads the certificates into the context for each connection. If threads do that to a shared
-            # context, OpenSSL corrupts the heap.
+            # Use a separate context for each connection, because urllib3 loads the certificates into it every time.
+            # OpenSSL corrupts the heap if several threads load certificates into the same context.
             self.ssl_context = ssl_.create_urllib3_context(cert_reqs=ssl_.resolve_cert_reqs(self.cert_reqs))
             self.ssl_context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             if not (self.ca_certs or self.ca_cert_dir or self.ca_cert_data):

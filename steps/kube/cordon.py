@@ -1,7 +1,8 @@
-"""Reversible cordons. The write that cordons a node also annotates it with the owner and the previous state.
+"""Cordons nodes in a way that can be rolled back.
 
-The write is conditional on the resourceVersion that was read. A node is therefore never cordoned without an owner, and
-a cordon set by someone else is never mistaken for a drill's.
+A single patch cordons the node and records the owning workflow and the previous state in an annotation. The patch is
+conditional on the node's resourceVersion. As a result, a drill's cordon always has an owner, and a cordon set by
+someone else is never mistaken for a drill's.
 """
 
 from __future__ import annotations
@@ -38,9 +39,10 @@ class Cordon:
 
 
 def read(node: Object) -> Cordon | None:
-    """Return a node's cordon annotation, or None.
+    """Return a node's cordon annotation, or None if it has none.
 
-    A malformed annotation has no owner, and the node stays cordoned.
+    A malformed annotation is returned as a `Cordon` without an owner, so that the node is never uncordoned
+    automatically.
     """
     text = (node["metadata"].get("annotations") or {}).get(ANNOTATION)
     if not text:

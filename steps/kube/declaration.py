@@ -18,7 +18,7 @@ LABELS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
     f"{DOMAIN}game-day": _SWITCH,
     f"{DOMAIN}incidents": _SWITCH,
     DRILLS: {"allowed": _YES, "forbidden": _NO},
-    # Any other value is an error, because a misspelled "production" would turn off approvals.
+    # Unknown environments are rejected, because a misspelled "production" would silently disable approvals.
     ENVIRONMENT: {"production": ("prod",), "staging": (), "test": (), "development": ("dev",)},
 }
 """The labels that can be declared, with their allowed values and alternative spellings."""
@@ -47,7 +47,7 @@ def parse_declaration(text: str) -> Declaration:
 
     declaration = Declaration()
     try:
-        # YAML nodes preserve the original text of each scalar and make duplicate keys detectable.
+        # Parse to YAML nodes, which preserve the original text of each scalar and make duplicate keys detectable.
         root = yaml.compose(text, yaml.BaseLoader)
     except (yaml.YAMLError, RecursionError) as error:
         mark = getattr(error, "problem_mark", None)

@@ -34,9 +34,10 @@ class Declarations:
         return cls({name: parse_declaration(text) for name, text in sorted((data or {}).items())})
 
     def apply(self, cluster: Object) -> Object:
-        """Return a copy of a cluster that also has its declared labels and annotations.
+        """Return a copy of a cluster with its declared labels and annotations added.
 
-        The cluster's own value wins, unless the declared value forbids drills or marks the cluster as production.
+        Values set on the cluster itself take precedence, unless the declared value forbids drills or marks the cluster
+        as production.
         """
         meta = cluster["metadata"]
         if (entry := self.entries.get(meta["name"])) is None:
@@ -63,7 +64,7 @@ class Declarations:
         return ""
 
     def missing(self, clusters: Iterable[Object]) -> list[str]:
-        """Return the declared cluster names that are missing from `clusters`, the namespace's full cluster list."""
+        """Return the names of declared clusters that do not exist. `clusters` must list the whole namespace."""
         existing = {cluster["metadata"]["name"] for cluster in clusters}
         return [name for name in self.entries if name not in existing]
 
@@ -84,7 +85,7 @@ _SAFER = ((DRILLS, "forbidden"), (ENVIRONMENT, "production"))
 
 
 def read_declarations(kube: Kube) -> Declarations:
-    """Read the ConfigMap. A denied request is recorded in `error`, and a temporary error is raised."""
+    """Read the ConfigMap tiphys-clusters. If access is denied, set the result's `error` instead of raising."""
     try:
         config_map = kube.find("configmaps", CONFIG_MAP)
     except Forbidden as error:
@@ -105,7 +106,10 @@ def with_declared(kube: Kube, cluster: Object, *, strict: bool = False) -> Objec
 
 
 def may_be_on(kube: Kube, cluster: Object, label: str) -> bool:
-    """Return whether an opt-in label is "on", or is unknown because the declaration is invalid or unreadable."""
+    """Return whether an opt-in label is "on".
+
+    Also return True if the value is unknown because the cluster's declaration is invalid or unreadable.
+    """
     meta = cluster["metadata"]
     if (value := (meta.get("labels") or {}).get(label)) is None:
         declarations = read_declarations(kube)

@@ -29,11 +29,11 @@ DISPOSABLE_EMPTY_DIRS = {
     "app=argo-server": ("tmp",),
     "name=mysql-operator": ("mysqlsh-home", "tmpdir"),
 }
-"""Names of emptyDir volumes that hold no valuable data, by pod label (``name`` or ``name=value``).
+"""Names of emptyDir volumes that are safe to discard, keyed by pod label (``name`` or ``name=value``).
 
-They belong to Argo Workflows steps (including Tiphys's scratch volume), Argo Events, the Argo server and Oracle's
-operator (deploy-operator.yaml of 9.1.0-2.2.2). An EventBus without a volume claim stores events in another emptyDir,
-which is not disposable.
+These volumes belong to Argo Workflows steps (including Tiphys's scratch volume), Argo Events, the Argo server and
+Oracle's operator (deploy-operator.yaml of 9.1.0-2.2.2). The emptyDir in which an EventBus without a volume claim stores
+its events is deliberately not listed.
 """
 FINISHED = "has finished"
 """Reason for skipping a pod whose containers have all terminated. Evicting it would delete its logs."""
@@ -55,7 +55,7 @@ TICK_SECONDS = 0.02
 LOOK_SECONDS = 0.5
 """Minimum interval between requests to list the node's pods."""
 LOOK_SHARE, LOOK_MOST = 2, 2.0
-"""The interval between listings grows to LOOK_SHARE times the duration of a listing, up to LOOK_MOST seconds.
+"""The pause after a slow pod listing is `LOOK_SHARE` times its duration, capped at `LOOK_MOST` seconds.
 
 This limits the load on the API server if a node has many pods.
 """
@@ -160,11 +160,11 @@ def _decide(pod: Object, policy: Policy) -> Decision:
     if finished:
         return decision(Action.SKIP, FINISHED)
     if namespace == policy.namespace and labels.get(WORKFLOW_LABEL) == policy.workflow:
-        # Node affinity keeps the draining step off this node, but the previous step may have run here.
+        # Skip this workflow's pods. The drain step itself runs elsewhere, but the previous step may have run here.
         return decision(Action.SKIP, OWN_STEP)
     is_of_cluster = namespace == policy.namespace and labels.get(CLUSTER_LABEL) == policy.cluster
     volumes = [str(volume["name"]) for volume in spec.get("volumes") or [] if "emptyDir" in volume]
-    # All Sensors and running Argo steps have emptyDir volumes, including a game day step that waits for this drain.
+    # Ignore disposable emptyDir volumes. Otherwise, any Sensor or running Argo step on the node would block the drain.
     selectors = {*labels, *(f"{name}={value}" for name, value in labels.items())}
     disposable = {name for label, names in DISPOSABLE_EMPTY_DIRS.items() if label in selectors for name in names}
     volumes = [name for name in volumes if name not in disposable]
@@ -183,16 +183,16 @@ def _decide(pod: Object, policy: Policy) -> Decision:
 def drain_timeout(decisions: Sequence[Decision]) -> int:
     """Return the timeout for a drain in seconds: twice the longest grace period, plus a margin.
 
-    The grace period counts twice because a PodDisruptionBudget may make a pod wait until another has been replaced. It
-    includes the preStop hook. More time is added if the node has several servers of one cluster, because each must wait
-    until the previous one has rejoined the group.
+    The grace period, which includes the preStop hook, is doubled because a PodDisruptionBudget may make a pod wait
+    until another pod has been replaced. More time is added if the node has several servers of one cluster, because each
+    server must wait until the previous one has rejoined the group.
     """
     longest = max((decision.seconds for decision in decisions if decision.action is Action.EVICT), default=0)
     return 2 * longest + MARGIN_SECONDS + servers_that_wait(decisions) * (longest + REJOIN_SECONDS)
 
 
 def servers_that_wait(decisions: Sequence[Decision]) -> int:
-    """Return the largest number of servers in any one cluster that must wait for a rejoin before being evicted."""
+    """Return how many servers must wait for a peer to rejoin before their eviction (the maximum over all clusters)."""
     servers = Counter(
         decision.cluster for decision in decisions if decision.action is Action.EVICT and decision.cluster
     )
@@ -214,7 +214,7 @@ def drain(
     reason_to_wait: Callable[[Eviction], str] = lambda eviction: "",
     results: list[Eviction] | None = None,
 ) -> list[Eviction]:
-    """Evict the pods that `decisions` selects, and wait until their UIDs are gone from the node.
+    """Evict the pods that are marked for eviction in `decisions`, and wait until they are gone from the node.
 
     Args:
         kube: Client with access to all namespaces.
@@ -258,7 +258,10 @@ def drain(
 
 
 class _BudgetQueue:
-    """The pods of one PodDisruptionBudget, which are evicted one at a time, or a single pod without a budget."""
+    """An eviction queue for the pods of one PodDisruptionBudget. A pod without a budget gets its own queue.
+
+    The pods in a queue are evicted one at a time.
+    """
 
     def __init__(self, reason_to_wait: Callable[[Eviction], str]) -> None:
         self.evictions: list[Eviction] = []
@@ -277,7 +280,7 @@ class _BudgetQueue:
             if self._current.accepted is None:
                 self._due = now + self._pause
                 self._pause = min(self._pause * 1.5, RETRY_SECONDS[1])
-                # Move the pod to the back, so that a pod that can never be evicted does not block the others.
+                # Move the pod to the end of the queue, so that an unevictable pod does not block the other pods.
                 self.evictions.append(self.evictions.pop(self.evictions.index(self._current)))
             else:
                 self._due, self._pause = 0.0, RETRY_SECONDS[0]
@@ -341,7 +344,7 @@ def _update(kube: Kube, node: str, evictions: Sequence[Eviction], started: float
     try:
         present = {str(pod["metadata"].get("uid")): pod for pod in pods_on(kube, node)}
     except Temporary:
-        return  # The next poll lists the pods again.
+        return  # Ignore the error. The next poll lists the pods again.
     now = polling.now() - started
     for eviction in evictions:
         if eviction.removed is None and (pod := present.get(eviction.uid)) is not None:

@@ -24,7 +24,7 @@ class Conflict(Temporary):
     """Another client changed or created the object concurrently. Read it again before retrying."""
 
     status = 409
-    """The official client's ``retry_on_conflict`` recognizes a conflict by this attribute."""
+    """The official client's ``retry_on_conflict`` checks this attribute to recognize a conflict."""
 
 
 class TooManyRequests(Temporary):

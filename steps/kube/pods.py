@@ -23,13 +23,14 @@ def is_terminating(pod: Object) -> bool:
 
 
 ABANDONED_AFTER = timedelta(seconds=60)
-"""Time after which a finalizer counts as stuck. Oracle's operator retries a deleted pod every 30 s."""
+"""Time after which a finalizer is considered stuck. Oracle's operator retries a pod's deletion handler every 30 s."""
 
 
 def abandoning_finalizers(pod: Object, now: datetime | None = None) -> list[str]:
-    """Return the stuck finalizers of a pod that was deleted long ago and whose containers have all terminated.
+    """Return the finalizers of a pod that is stuck in Terminating, or an empty list if the pod is not stuck.
 
-    The list is empty for any other pod. A stuck pod is not replaced by its controller until the finalizers are removed.
+    A pod is stuck if all its containers have terminated and its deletion is overdue by more than `ABANDONED_AFTER`. Its
+    controller does not replace it until the finalizers are removed.
     """
     containers = (pod.get("status") or {}).get("containerStatuses") or []
     if not is_terminating(pod) or any("terminated" not in (container.get("state") or {}) for container in containers):

@@ -26,7 +26,10 @@ A controller without an instance ID runs only Workflows that lack the label.
 
 
 def instance_labels(source: Object | None) -> dict[str, str]:
-    """Return the label that assigns a new run to the same controller as `source`: a template, a schedule or a run."""
+    """Return the instance ID label of `source` (a template, schedule or run), if it has one.
+
+    A new run with this label is handled by the same Argo controller as `source`.
+    """
     labels = ((source or {}).get("metadata") or {}).get("labels") or {}
     return {INSTANCE_LABEL: labels[INSTANCE_LABEL]} if INSTANCE_LABEL in labels else {}
 
@@ -152,7 +155,7 @@ def _outputs(node: Object, values: Mapping[str, str]) -> Object:
     supplied = []
     for parameter in outputs["parameters"]:
         if (name := parameter["name"]) in allowed:
-            # Require an explicit choice. The default is meant for runs that time out, and may be a rejection.
+            # Ignore the default of an enum parameter. The default is meant for timeouts, and may mean rejection.
             value = values.get(name, None if allowed[name] else parameter["valueFrom"].get("default"))
             if value is None:
                 raise BadParameters(f"{name} is required; add -p {name}={'|'.join(allowed[name]) or '...'}")

@@ -1,9 +1,11 @@
-"""Generates deterministic sample rows in the shape of the well-known employees database.
+"""Generates deterministic sample rows modelled on the well-known employees database.
 
-Rows are generated in blocks of employees. A block depends only on the seed and its own number, so blocks can be
-generated in any order by any number of workers. A larger data set starts with the rows of a smaller one, except for the
-end of the last block. An employee's number of rows follows from the years of service, and each block contains every
-length of service equally often, so a block's size is known in advance. Dates end on a fixed day.
+Rows are generated in blocks of employees. A block depends only on the seed and the block number, so blocks can be
+generated in any order by any number of workers. With the same seed, a larger data set contains the rows of a smaller
+one, except at the end of the smaller set's last block.
+
+The size of a block is known in advance: the years of service determine an employee's number of rows, and every length
+of service occurs equally often in each block. Dates are relative to a fixed day instead of the current date.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ FIRST_EMPLOYEE = 10_001
 MANAGERS, MANAGER_YEARS = 2 * len(DEPARTMENTS), 12
 FIXED_ROWS = len(DEPARTMENTS) + MANAGERS
 MIN_ROWS = 1000
-"""The minimum number of rows in a data set, which must be large enough to include the department managers."""
+"""Minimum number of rows in a data set. It leaves enough room for the department managers."""
 
 TODAY, NO_END = date(2026, 1, 1), "9999-01-01"
 _START = date(1930, 1, 1)
@@ -58,7 +60,7 @@ DDL = {
     " PRIMARY KEY (emp_no, from_date),"
     " FOREIGN KEY (emp_no) REFERENCES employees (emp_no)",
 }
-"""Column and key definitions of each table. No foreign key cascades, because multi-primary mode forbids that."""
+"""Column and key definitions of each table. Multi-primary mode forbids cascades, so none are used."""
 
 
 def titles_of(years: int) -> int:
@@ -152,7 +154,7 @@ def _employee(
     """Append one employee's rows."""
     random = rng.random
     department = _department(random()) if managing is None else managing % len(DEPARTMENTS)
-    # Four in five employees are still employed. For the others, the last salary ends on their leaving date.
+    # 80% of the employees are still employed. A former employee's last salary ends on the leaving date.
     stays = random() < 0.8 if managing is None else managing >= len(DEPARTMENTS)
     served = max(years, salaries) * _YEAR
     day = int(random() * _YEAR)

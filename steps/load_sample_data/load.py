@@ -1,8 +1,8 @@
 """Loads sample rows in parallel, with one transaction per block, so that an interrupted load can resume.
 
-Rows are written with large multi-row INSERTs, which unlike LOAD DATA LOCAL need no change to the server's settings.
-Each block's transaction also inserts a row into a progress table in the same schema. That table shows exactly which
-blocks are loaded, and that load-sample-data created the schema.
+Rows are written with large multi-row INSERTs, because LOAD DATA LOCAL would require changing a server setting. Each
+block's transaction also inserts a row into a progress table in the same schema. The progress table records which blocks
+are loaded, and marks the schema as created by load-sample-data.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ def choose_action(found: SchemaContent, schema: str, wanted: DataSet, replace: b
         return "nothing"
     if found.asked == wanted and found.tables >= set(TABLES) and not replace:
         return "resume"
-    # An empty schema has nothing to lose, and sample data can be regenerated from its seed.
+    # Protect tables that this step did not create. Sample data is safe to drop, because it can be regenerated.
     if found.exists and found.tables and not found.is_ours and not replace:
         others = sorted(found.tables - {*TABLES, PROGRESS_TABLE}) or sorted(found.tables)
         raise Refused(
@@ -175,7 +175,7 @@ def write_block(connection: Any, seed: int, block: Block) -> None:
 
 
 def batches(rows: list[str], limit: int = STATEMENT_BYTES) -> Iterator[str]:
-    """Yield rows joined by commas, at most about `limit` characters at a time."""
+    """Yield the rows as comma-separated batches of up to about `limit` characters each."""
     if not rows:
         return
     batch_size = max(1, limit // (max(map(len, rows[:50])) + 8))

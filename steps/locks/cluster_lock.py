@@ -60,7 +60,8 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     values = {key: value for key, value in lock.stored().items() if value or key == "before"}
     annotations: dict[str, str | None] = {ANNOTATION: json.dumps(values, sort_keys=True)}
     if SEEN_PRIMARY in (resource["metadata"].get("annotations") or {}):
-        annotations[SEEN_PRIMARY] = None  # The next check must not report a primary that this run chose.
+        # Forget the recorded primary, so that the next health check does not report a switch by this run as unexpected.
+        annotations[SEEN_PRIMARY] = None
     # The patch is conditional on the resourceVersion, so only one of two concurrent runs gets the lock.
     try:
         kube.patch(
@@ -89,7 +90,7 @@ def release(kube: Kube, cluster: str, workflow: str) -> None:
         lock = None if resource is None else read_annotation(resource)
         if resource is None or lock is None or lock.workflow != workflow:
             return
-        # The patch is conditional, because another process may have released the lock and a new run acquired it.
+        # Make the patch conditional, in case the lock was released and acquired by a new run after we read it.
         patch = {"metadata": {"annotations": {ANNOTATION: None}}}
         with suppress(NotFound):
             kube.patch("innodbclusters", cluster, patch, resource_version=str(resource["metadata"]["resourceVersion"]))
@@ -98,7 +99,7 @@ def release(kube: Kube, cluster: str, workflow: str) -> None:
 
 
 def try_to_release(kube: Kube, cluster: str, workflow: str) -> None:
-    """Release a workflow's lock, and only log a failure. The exit handler or `reap` then releases the lock."""
+    """Release a workflow's lock. If that fails, log the error and leave the lock to the exit handler or `reap`."""
     try:
         release(kube, cluster, workflow)
     except StepError as error:
@@ -118,7 +119,7 @@ def now() -> str:
 
 
 def is_stale(lock: ClusterLock, phases: Mapping[str, str], now: datetime) -> bool:
-    """Return whether the run that holds a lock has ended, was deleted or has expired.
+    """Return whether a lock has expired, or the run that holds it has ended or was deleted.
 
     Args:
         phases: Phase of every workflow, by name.

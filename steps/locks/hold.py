@@ -1,4 +1,4 @@
-"""The life cycle of the cluster lock in a runbook: acquire or resume it, run, then release or keep it."""
+"""A context manager with which runbooks hold the cluster lock, including across retries."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def hold_lock(
 
     Args:
         workflow: Name of the workflow, which owns the lock.
-        runbook: Name of the runbook. `check-cluster` shows it, and `drill-undo` selects the rollback by it.
+        runbook: Name of the runbook. `check-cluster` shows it, and `drill-undo` uses it to choose the rollback.
         state: JSON-serializable values to store in a new lock, such as the settings before the change.
         expires_after: Seconds until `reap` may release the lock of a run outside a workflow. Inside a workflow, the
             lock is valid until the workflow ends.
@@ -108,5 +108,5 @@ def expiry_time(seconds: float) -> str:
 
 
 def _acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    # The operator updates the status of the InnoDBCluster at any time, which makes a conditional patch fail.
+    # Retry on conflicts, because the operator may update the InnoDBCluster's status at any time.
     retry_on_conflict(lambda: cluster_lock.acquire(kube, cluster, lock), f"Cluster {cluster} could not be locked")

@@ -1,6 +1,7 @@
-"""The annotation that marks and locks a cluster that Tiphys has switched to multi-primary mode.
+"""The annotation that locks a cluster while Tiphys has it in multi-primary mode.
 
-It is separate from the lock of a run, because a cluster may stay in this mode long after the workflow has ended.
+This annotation is separate from the regular cluster lock, because a cluster may stay in multi-primary mode long after
+the workflow has ended.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from steps.locks.record import held_message, read_annotation
 ANNOTATION = "tiphys.dev/topology"
 """Annotation of the InnoDBCluster that records multi-primary mode."""
 NAME = "multi-primary"
-"""Value of `ClusterLock.fault` when this annotation is read as a lock."""
+"""Value of `ClusterLock.fault` in the lock that represents multi-primary mode."""
 SWITCHING, SETTLED = "switching", "settled"
 
 OPERATOR_LIMITATIONS = (
@@ -58,7 +59,10 @@ class MultiPrimaryMode:
 
     @property
     def goes_back(self) -> bool:
-        """Whether the mode switch is reverted when its workflow ends, because it is temporary or was interrupted."""
+        """Whether to return to single-primary mode when the workflow ends.
+
+        This is true if the switch to multi-primary mode was temporary or was interrupted.
+        """
         return bool(self.lifetime) or self.state != SETTLED
 
 

@@ -9,9 +9,9 @@ from typing import Any
 from steps.kube.client import Object
 
 ANNOTATION = "tiphys.dev/drill"
-"""Annotation of the InnoDBCluster that holds the lock."""
+"""The InnoDBCluster annotation in which the lock is stored."""
 SEEN_PRIMARY = "tiphys.dev/seen-primary"
-"""Annotation with the primary at the latest hourly check. Acquiring the lock removes it."""
+"""Annotation that records the primary seen by the last hourly health check. Locking the cluster removes it."""
 
 
 @dataclass(frozen=True)

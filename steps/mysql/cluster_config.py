@@ -1,7 +1,7 @@
-"""The stored settings of a cluster: ``spec.mycnf`` of the InnoDBCluster, and the ConfigMap that its pods copy.
+"""Reads and writes a cluster's stored settings, in ``spec.mycnf`` and in the cluster's ConfigMap.
 
-The operator generates the ConfigMap from ``spec.mycnf`` when it creates the cluster, and never reads either again. Each
-pod copies the ConfigMap at startup. A change of settings must therefore update both.
+The operator generates the ConfigMap from ``spec.mycnf`` only once, when it creates the cluster, and each pod copies the
+ConfigMap at startup. To change a setting, both places must therefore be updated.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from steps.log import log
 from steps.mysql.option_file import settings_of
 
 EXTRA_KEY = "99-extra.cnf"
-"""Key of the ConfigMap that holds ``spec.mycnf``."""
+"""The ConfigMap key under which the operator stores ``spec.mycnf``."""
 MAIN_SUFFIX = ".cnf.in"
-"""Suffix of the ConfigMap key from which the operator generates each pod's my.cnf. That file sets local_infile."""
+"""Suffix of the ConfigMap key that contains the operator's my.cnf template, which sets `local_infile`."""
 
 
 @dataclass(frozen=True)
@@ -51,7 +51,10 @@ def extra_cnf(config_map: Object) -> str:
 
 
 def operator_variables(kube: Kube, cluster: str) -> dict[str, str]:
-    """Map each variable that the operator's own option files set to its ConfigMap key. These must not be changed."""
+    """Return the variables that the operator sets, each with the ConfigMap key of the option file that sets it.
+
+    Users must not change these variables.
+    """
     data = kube.get("configmaps", config_map_name(cluster)).get("data") or {}
     texts = {key: str(text) for key, text in data.items() if key.endswith((".cnf", MAIN_SUFFIX)) and key != EXTRA_KEY}
     return {name: key for key, text in texts.items() for name in settings_of(text)}

@@ -20,12 +20,15 @@ _ADDRESS_ANNOTATION = re.compile(
     r"external-dns|hostname|dns-label|(load-?balancer|pip)-name|eip-alloc|ipv[46]|(\b|loadbalancer)ips?\b|ip-address",
     re.IGNORECASE,
 )
-"""Service annotations that claim a DNS name or an address. A copied Service would take it over from the source."""
+"""Service annotations that claim a DNS name or an IP address.
+
+They are not copied, because the new Service would take the name or address away from the source cluster.
+"""
 _BOUND_VOLUME = ("volumeName", "dataSource", "dataSourceRef")
 
 
 def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
-    """Return the source's spec rewritten for the cluster `name`, and the paths of everything that is left out."""
+    """Return the source's spec adapted to the cluster `name`, and the paths of the omitted fields."""
     spec = copy.deepcopy(source.spec)
     omitted = [*source.omitted, *_drop_incomplete(spec, source.omitted)]
     if spec.get("serviceAccountName") == f"{source.name}-sidecar-sa":  # The operator creates this account per cluster.
@@ -77,7 +80,10 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
 
 
 def lacking(source: SourceSpec, plain: Object) -> list[str]:
-    """Return the parts of the source's spec that `copy_of` would copy but the InnoDBCluster `plain` lacks."""
+    """Return the parts of the source's spec that are missing from the InnoDBCluster `plain`.
+
+    Only the parts that `copy_of` would copy are considered.
+    """
     spec, actual = spec_for(source, plain["metadata"]["name"])[0], plain["spec"]
     for field in ("version", "imagePullPolicy", "tlsCASecretName", "tlsSecretName"):
         spec.pop(field, None)
@@ -109,7 +115,7 @@ def _contains(actual: Any, wanted: Any) -> bool:
 
 
 def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str]:
-    """Remove the parts of a spec that would fail or be unsafe because values were omitted. Return their paths."""
+    """Remove the parts of a spec that are broken or unsafe without the `omitted` values, and return their paths."""
 
     def is_incomplete(path: str) -> bool:
         return any(each.startswith(f"{path}.") for each in omitted)
@@ -119,7 +125,7 @@ def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str
         for field in ("containers", "initContainers"):
             for container in list(lookup(pod, field) or ()):
                 path = f"{prefix}.{field}[{container.get('name')}]"
-                # A container that crashes would keep its pod from becoming ready.
+                # Drop a custom container with omitted values. It could crash and keep the pod from becoming ready.
                 if container.get("name") not in _OPERATOR_CONTAINERS and is_incomplete(path):
                     lookup(pod, field).remove(container)
                     dropped.append(path)
@@ -127,7 +133,7 @@ def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str
         for kind in spec["logs"].values():
             kind["collect"] = False
         dropped.append("logs.collector")
-    # The missing annotation may be the one that keeps a load balancer private.
+    # Drop the Service type, because an omitted annotation may be what keeps the load balancer private.
     if is_incomplete("service.annotations") and spec.get("service", {}).pop("type", None):
         dropped.append("service.type")
     return dropped

@@ -18,11 +18,11 @@ NO_CLIENT_LIMITS = (
     f"{NO_ROW_LIMIT}, sql_big_selects = ON, sql_safe_updates = OFF, max_execution_time = 0, lock_wait_timeout = 3600,"
     " wait_timeout = 86400, max_error_count = 1024"
 )
-"""SET SESSION clause for long operations. It overrides server-wide limits that would abort them or hide warnings."""
+"""SET SESSION clause for long operations. It overrides server-wide limits that could abort a query or hide warnings."""
 
 SERVER_PORT = 3306
 ROUTER_RW_PORT, ROUTER_RO_PORT = 6446, 6447
-"""The Router's classic-protocol ports, which route to the primary and round-robin to the secondaries."""
+"""The Router's classic-protocol ports: read-write (to the primary) and read-only (round-robin to the secondaries)."""
 
 _UNAVAILABLE = frozenset(
     {2002, 2003, 2006, 2013, 2055, 1053, 1040, 1203, 3100, 3101, 1290, 1205, 1213, 1317, 3024, 3572}
@@ -44,8 +44,8 @@ class Credentials:
     """A MySQL user name and password. The password is omitted from the repr.
 
     Attributes:
-        trust: Requirements for a server's certificate, which are checked before the login. None if mysql-tls-verify
-            is off. For another account of the same cluster, use `dataclasses.replace` to keep them.
+        trust: Requirements for a server's certificate, which are checked before the login. None if `mysql-tls-verify`
+            is off. Derive credentials for other accounts with `dataclasses.replace`, which preserves this field.
     """
 
     user: str
@@ -151,7 +151,10 @@ def session(host: str, port: int, credentials: Credentials, *, what: str = "", *
 
 
 def require_verified_router(address: str, credentials: Credentials) -> None:
-    """Raise Refused if a Router's certificate is rejected. Test clients would only count that as failed writes."""
+    """Raise `Refused` if the Router's certificate cannot be verified.
+
+    Without this check, a drill's test clients would report a rejected certificate only as failed writes.
+    """
     if credentials.trust is not None:
         with suppress(Temporary), session(address, ROUTER_RW_PORT, credentials, what="the Router"):
             pass

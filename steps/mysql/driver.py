@@ -29,8 +29,8 @@ from steps.mysql.tls import NOT_VERIFIED, SETTING, Trust, host_names, verifying_
 def _unsplit_statement(sql_code: bytes, map_results: bool = False) -> Generator[MySQLScriptPartition, None, None]:
     """Yield the statement without splitting it.
 
-    The driver's own function (``_scripting.py``, 26.10) treats the word DELIMITER as the mysql client command even if
-    it is the name of a routine parameter, and splits the routine there.
+    This replaces the driver's splitter (``_scripting.py``, 26.10), which splits a routine at a parameter named
+    DELIMITER because it mistakes the name for the `mysql` client command.
     """
     yield MySQLScriptPartition(single_stmts=deque(), mappable_stmt=sql_code)
 
@@ -68,7 +68,7 @@ class _VerifyingSocket(MySQLTCPSocket):
         try:
             super().switch_to_ssl(ssl_context, host)
         except InterfaceError as error:
-            # The driver reports this as a lost connection, which would be retried.
+            # The driver reports a rejected certificate as a lost connection. Convert it, so that it is not retried.
             if not isinstance(cause := error.__cause__, ssl.SSLCertVerificationError):
                 raise
             raise self.rejection(
@@ -77,7 +77,7 @@ class _VerifyingSocket(MySQLTCPSocket):
             ) from error
         assert isinstance(self.sock, ssl.SSLSocket)
         certificate = self.sock.getpeercert() or {}
-        # The operator does not require a specific name in a Router's certificate.
+        # Skip the host name check for Routers, because the operator allows any name in their certificates.
         if not self._is_router and not trust.names_a_server(certificate):
             raise self.rejection(
                 f"has a certificate for {', '.join(host_names(certificate)) or 'no host name'}, not for "
@@ -113,8 +113,8 @@ class Connection(MySQLConnection):
     """A mysql.connector connection over TCP.
 
     Args:
-        trust: Requirements for the certificate. If it is None, any certificate and plain connections are accepted.
-        is_router: Whether the address is a Router's, whose certificate may have any name.
+        trust: Requirements for the server's certificate. None accepts any certificate and unencrypted connections.
+        is_router: Whether the peer is a Router. The host name in a Router's certificate is not checked.
 
     Attributes:
         local_data: Data that the next ``LOAD DATA LOCAL`` sends, regardless of the file name in the statement. A
@@ -128,7 +128,10 @@ class Connection(MySQLConnection):
         super().__init__(**options)
 
     def _do_handshake(self) -> None:
-        """Read the server's greeting. The driver would continue in plain text if the server does not offer TLS."""
+        """Read the server's greeting, and reject a server without TLS if verification is required.
+
+        The driver itself would fall back to plain text.
+        """
         super()._do_handshake()
         if isinstance(self._socket, _VerifyingSocket) and (
             self._ssl_disabled or not self._client_flags & ClientFlag.SSL
@@ -183,7 +186,7 @@ class Connection(MySQLConnection):
 
     @property
     def local_address(self) -> str:
-        """The client's IP address. In a pod, the server can reach the client at this address."""
+        """The local IP address of the connection. If the client runs in a pod, the server can reach it there."""
         assert self._socket is not None and self._socket.sock is not None
         return str(self._socket.sock.getsockname()[0])
 

@@ -12,7 +12,7 @@ from steps.mysql.topology import Member, Topology
 DEFAULT_WEIGHT = 50
 """MySQL's default for ``group_replication_member_weight``."""
 MAX_CAUGHT_UP_QUEUE = 100
-"""Longest applier queue, in transactions, with which a member counts as caught up."""
+"""A member is considered caught up if its applier queue has at most this many transactions."""
 
 WEIGHT_SQL = "SELECT @@global.group_replication_member_weight"
 QUEUES_SQL = (

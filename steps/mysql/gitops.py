@@ -51,7 +51,7 @@ class Manager:
 
 
 def manager_of(cluster: Object) -> Manager | None:
-    """Return the tool that manages an InnoDBCluster, judging by its metadata, or None."""
+    """Detect from its metadata which tool manages an InnoDBCluster. Return None if it is not managed."""
     metadata = cluster["metadata"]
     if application := _application(metadata):
         return Manager(ARGO_CD, f"Application {application}", f"argocd app set {application} --sync-policy none")
@@ -61,7 +61,7 @@ def manager_of(cluster: Object) -> Manager | None:
             namespace = labels.get(f"{group}/namespace")
             pause = f"flux suspend {kind.lower()} {name}" + (f" -n {namespace}" if namespace else "")
             return Manager(FLUX, f"{kind} {name}", pause)
-    # Helm comes last, because Flux also sets this annotation.
+    # Check for Helm last, because releases that Flux installs also have the Helm annotation.
     if release := (metadata.get("annotations") or {}).get(_HELM_RELEASE):
         return Manager(HELM, f"release {release}")
     return None
@@ -72,13 +72,13 @@ def _application(metadata: Object) -> str:
     labels = metadata.get("labels") or {}
     if tracking_id := (metadata.get("annotations") or {}).get(_TRACKING_ID):
         name, _, tracked = str(tracking_id).partition(":")
-        # A tracking ID that names another object was copied from that object, together with any labels.
+        # Ignore a tracking ID that refers to another object. The ID and any labels were copied from that object.
         if tracked != f"mysql.oracle.com/InnoDBCluster:{metadata.get('namespace')}/{metadata['name']}":
             return ""
     elif _ARGO_CD_LABEL in labels:
         name = labels[_ARGO_CD_LABEL]
     else:
-        # Many charts set this label too, so it counts only if Argo CD has written to the object.
+        # Many Helm charts also set the instance label, so use it only if Argo CD is one of the field managers.
         writers = {entry.get("manager") for entry in metadata.get("managedFields") or []}
         name = labels.get(_INSTANCE_LABEL, "") if writers & _ARGO_CD_FIELD_MANAGERS else ""
     return name.replace("_", "/")  # An Application outside Argo CD's namespace is tracked as NAMESPACE_NAME.
@@ -116,10 +116,10 @@ def announce(cluster: Object, spec: Mapping[str, Any], advice: str = "") -> str:
 
 
 def chart_values(spec: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the values with which Oracle's chart mysql-innodbcluster (2.2.2) renders these fields of the spec."""
+    """Translate fields of an InnoDBCluster spec to values for Oracle's Helm chart mysql-innodbcluster (2.2.2)."""
     values = {
         "serverInstances": spec.get("instances"),
-        # The chart rejects router.instances if it differs from the default of routerInstances. It also rejects 0.
+        # Use `routerInstances`, because the chart rejects a conflicting `router.instances`. The chart also rejects 0.
         "routerInstances": (spec.get("router") or {}).get("instances") or None,
         "serverVersion": spec.get("version"),
         "serverConfig": {"mycnf": spec["mycnf"]} if "mycnf" in spec else None,

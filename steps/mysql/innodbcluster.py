@@ -25,7 +25,7 @@ SCRATCH_LABEL = "tiphys.dev/scratch"
 """Label of a temporary cluster. Its value is the name of the workflow that created the cluster and will delete it."""
 
 CREATED_BY_ANNOTATION = "tiphys.dev/created-by"
-"""Name of the run that created a cluster in a step before deploy-cluster."""
+"""Annotation that a restore step sets to its workflow's name, so that deploy-cluster knows the cluster is new."""
 
 KEEP = "keep"
 """Option value that leaves the label of an existing cluster unchanged."""
@@ -88,7 +88,7 @@ RESERVED_VARIABLES = re.compile(
     r"(.*_)?(file|dir|datadir|basedir|socket|path|directory|directories)|(?!max_user_connections$).*(plugin|keyring|component|user|bind_address|init_connect|init_replica).*"
     r"|skip_(grant_tables|networking)|secure_.*|server_id|port|report_.*|gtid_mode|enforce_gtid_consistency|log_error"
 )
-"""Settings that control access to the server or to files, or that the operator manages."""
+"""Variables that users may not set. They control access to the server or its files, or the operator manages them."""
 
 
 def my_cnf(settings: str) -> str:
@@ -99,7 +99,8 @@ def my_cnf(settings: str) -> str:
     """
     lines = []
     for line in parse_settings(settings, "mycnf"):
-        variable = line.name.replace("slave", "replica")  # Names with "slave" and "replica" refer to the same variable.
+        # Treat the deprecated "slave" names like their "replica" aliases.
+        variable = line.name.replace("slave", "replica")
         if RESERVED_VARIABLES.fullmatch(variable) or RESERVED_VARIABLES.fullmatch(variable.rpartition(".")[2]):
             raise BadParameters(
                 f"mycnf: {line.name} cannot be set here, because it controls access to the server or to files, or is "
@@ -112,7 +113,7 @@ def my_cnf(settings: str) -> str:
                 "skip-name-resolve=ON: no server exists yet to check which options are boolean, and any other option "
                 "without a value prevents startup."
             )
-        # As in set-config, DEFAULT means that the option is not set. Only optimizer_switch accepts it as a value.
+        # Omit options that are set to DEFAULT, as set-config does. For `optimizer_switch`, DEFAULT is a real value.
         if line.value.upper() != "DEFAULT" or line.name == "optimizer_switch":
             lines.append(canonical_text(line))
     return "\n".join(["[mysqld]", *lines, ""]) if lines else ""

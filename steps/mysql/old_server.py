@@ -12,7 +12,7 @@ from steps.mysql.connection import SERVER_PORT, Credentials, close, connect
 from steps.mysql.innodbcluster import new_password
 
 USER = "localroot"
-"""Socket-only account with all privileges that the operator creates on each server (9.1.0-2.2.2, sidecar_main.py)."""
+"""The socket-only superuser account that the operator creates on each server (9.1.0-2.2.2, sidecar_main.py)."""
 
 METADATA = "mysql_innodb_cluster_metadata"
 DENIED = (1045, 1130, 1698)
@@ -22,7 +22,7 @@ CHANNEL = "tiphys_old_volumes"
 """Name used for both the replication channel that copies missing transactions and the replication account."""
 
 COPIER_LENGTH = 32
-"""Maximum password length for CHANGE REPLICATION SOURCE TO. An administrator's password may be longer."""
+"""Maximum password length that CHANGE REPLICATION SOURCE TO accepts. The administrator's password may exceed it."""
 
 COPY_SECONDS = 30
 """Duration of one attempt to copy missing transactions. The next attempt continues where it stopped."""
@@ -40,7 +40,7 @@ _ERRORS = " UNION ALL ".join(
     for table in ("replication_connection_status", "replication_applier_status_by_worker")
 )
 _FOR_CHANNEL, _DROP_COPIER = f"FOR CHANNEL '{CHANNEL}'", f"DROP USER IF EXISTS '{CHANNEL}'@'%'"
-# Each server runs these statements itself. Logging them would create transactions that the other servers lack.
+# Disable binary logging for changes that are made on each server separately, to avoid errant transactions.
 _UNLOGGED = ("SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF")
 
 
@@ -70,9 +70,9 @@ class OldServer:
         Raises:
             Temporary: The server does not respond, or a statement failed.
         """
-        # Clearing sql_mode makes literals independent of the server's SQL mode.
+        # Clear `sql_mode`, so that string literals are parsed the same way on every server.
         # Standard input stays open, so \q is needed to exit the client.
-        # The 9.7 client accepts \q only with --commands, an option that older clients lack.
+        # The 9.7 client needs `--commands` to accept \q. The `loose-` prefix makes older clients ignore that option.
         script = "".join(f"{statement};\n" for statement in ("SET SESSION sql_mode = ''", *statements)) + "\\q\n"
         command = ["mysql", f"--user={USER}", "--batch", "--skip-column-names", "--loose-commands"]
         try:
@@ -124,8 +124,8 @@ class OldServer:
         """
         self._stop_copying()  # A killed run may have left the replication channel behind.
         self.run(*_UNLOGGED, _DROP_COPIER)
-        # A member that joins later with an empty volume replays the binary logs from the start.
-        # The logs must therefore drop the earlier cluster's metadata before creating the new metadata.
+        # A member that joins with an empty volume replays the whole binary log, including the old cluster metadata.
+        # Log the DROP on the server that starts the group, so that such a replay also removes the old metadata.
         logged = f"SET sql_log_bin = {int(starts_group)}"
         self.run(*_UNLOGGED, logged, f"DROP SCHEMA IF EXISTS {METADATA}")
         self.set_password(operator)

@@ -26,7 +26,7 @@ MOST_SERVERS = 9
 """Maximum number of members in a group (MySQL manual, Group Replication Limitations)."""
 
 MissingTransactions = Mapping[tuple[str, str], str]
-"""Maps a pair of pod names to the GTID set that the second server has and the first one lacks."""
+"""Maps each pair of pod names `(a, b)` to the GTID set that `b` has and `a` lacks."""
 
 
 def leftover_claims(kube: Kube, cluster: str, servers: int) -> list[str]:
@@ -71,7 +71,7 @@ def newest(missing: MissingTransactions, pods: Sequence[str]) -> str:
 def refusal(
     missing: MissingTransactions, source: str, overwritten: Sequence[str], namespace: str, why: str = ""
 ) -> Refused:
-    """Return the error that refuses to clone one server over servers that have additional transactions.
+    """Return the error for a deployment in which cloning would overwrite transactions that only the recipients have.
 
     Args:
         source: The server that the operator would clone.
@@ -129,8 +129,8 @@ class OldVolumes:
     def adopt(self, snapshot: ClusterSnapshot) -> str:
         """Prepare the servers that are not in a group yet. Return what is still pending, or an empty string.
 
-        The call can be interrupted and repeated, because the operator's access is the last change to each server and
-        pod 0 is changed last.
+        The call is safe to interrupt and repeat, because granting the operator access is the last change on each
+        server, and pod 0 is prepared last.
 
         Raises:
             Refused: Transactions would be lost.
@@ -159,14 +159,15 @@ class OldVolumes:
             return f"waiting for the initial configuration of {', '.join(empty)}"  # The old volume was empty.
         missing = compare(servers[first], {pod: gtids for pod, (gtids, _) in states.items()})
         if group or first not in refusing:
-            # A group that is running, or that starts on a new volume, cannot receive transactions from an old volume.
+            # Transactions cannot be copied from an old volume into a group that is running or starts on a new volume.
             sources = group or [first]
             if ahead := [pod for pod in refusing if all(missing[source, pod] for source in sources)]:
                 raise refusal(missing, sources[0], ahead, self.kube.namespace)
         elif progress := self._copy_missing(servers, missing, [first, *(pod for pod in logins if pod != first)]):
             return progress
         for pod in sorted(refusing, key=lambda pod: pod == first):
-            if servers[pod].accepts_login(self.root) is False:  # The administrator's Secret was deleted too.
+            # Reset the administrator's password if its Secret was recreated along with the cluster.
+            if servers[pod].accepts_login(self.root) is False:
                 servers[pod].set_password(self.root)
             servers[pod].let_operator_in(operator, starts_group=pod == first and not group)
             self.adopted.append(pod)
@@ -176,7 +177,8 @@ class OldVolumes:
     def _copy_missing(self, servers: Mapping[str, OldServer], missing: MissingTransactions, pods: Sequence[str]) -> str:
         """Replicate missing transactions from the most advanced server. Return a description of the copies in progress.
 
-        When a cluster is deleted, its servers do not stop at the same time, and the last ones keep accepting writes.
+        The servers' data can differ, because they do not stop at the same time when a cluster is deleted, and the last
+        ones keep accepting writes.
         """
         first = pods[0]
         if not (source := newest(missing, pods)):

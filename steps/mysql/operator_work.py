@@ -1,9 +1,10 @@
-"""Detects the operator's pending operations, which can remain after the servers are ONLINE and their pods Ready.
+"""Detects operations that the operator has not finished although the servers are ONLINE and their pods are Ready.
 
-Two to four seconds after that point, the operator's MySQL Shell adds the new member to the cluster metadata. It writes
-through the server that was the primary when the member began to join. If that primary is switched or stopped first, the
-member is never added. If the member then becomes the primary, Routers send no clients to it and the operator makes no
-more repairs. Runbooks therefore wait for these operations before they switch or stop a server.
+The operator's MySQL Shell adds a new member to the cluster metadata two to four seconds after the member is ONLINE and
+Ready. It writes to the server that was the primary when the member began to join. If that server is demoted or stopped
+before the write, the member is never added. If the unregistered member later becomes the primary, Routers send no
+clients to it and the operator stops repairing the cluster. Runbooks therefore wait for pending operations before they
+switch the primary or stop a server.
 
 Source: `join_instance` in mysqloperator/controller/innodbcluster/cluster_controller.py of operator 9.1.0-2.2.2, and
 rolling restarts observed with that version.
@@ -25,7 +26,7 @@ NO_METADATA = (1049, 1146)
 """MySQL errors for an unknown schema and an unknown table."""
 
 CREATION_ANNOTATION = "kopf.zalando.org/on_pod_create"
-"""Annotation that kopf, the operator's framework, keeps on a pod until the handler for new servers has finished."""
+"""Annotation that kopf (the operator's framework) keeps on a new pod until the pod's creation handler has finished."""
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ _COMMENT = re.compile(r"""('[^']*'|"[^"]*")|#.*""")
 _COMBINED_MODES = frozenset({"ansi", "traditional"})
 """Combination modes of sql_mode. The server reports them together with the modes that they expand to."""
 _OPTIONS = {"time_zone": "default_time_zone"}
-"""Variables whose option name differs from the variable name. Using the latter in an option file prevents startup."""
+"""Option names of variables that are named differently in option files. mysqld rejects the variable name there."""
 _VARIABLES = {option: variable for variable, option in _OPTIONS.items()}
 PLUGIN_VARIABLES = re.compile(
     r"(group_replication|clone|mysqlx|rpl_semi_sync|authentication|connection_control)_.*|.*\..*"
@@ -54,9 +54,9 @@ _ROUNDED_TO = {
     8192: ("innodb_fsync_threshold",),
     1 << 20: ("innodb_redo_log_capacity",),
 }
-"""Variables that the server rounds down to a multiple of a block size, keyed by that size (tested on 9.7.4).
+"""Variables that the server rounds down to a multiple of a block size, keyed by block size (tested on 9.7.4).
 
-The sizes are in bytes, except for the checkpoint variables, which count groups.
+Block sizes are in bytes, except for the checkpoint variables, which are counts.
 """
 
 
@@ -92,7 +92,7 @@ class Line:
 
 
 def read(text: str, section: str = "") -> list[Line]:
-    """Parse an option file, or a fragment of one that begins inside `section`."""
+    """Parse an option file. Lines before the first section heading are assigned to `section`."""
     lines = []
     for raw in text.splitlines():
         line = raw.strip()
@@ -113,11 +113,11 @@ def read(text: str, section: str = "") -> list[Line]:
 
 
 def canonical_text(line: Line) -> str:
-    """Return a setting with its name spelled as mysqld requires in an option file. The rest is kept as written."""
+    """Return a setting's line with the name spelled as mysqld requires in an option file. The value is unchanged."""
     name, equals, value = line.raw.strip().partition("=")
     if line.name in _OPTIONS and _OPTIONS[line.name] not in name.lower().replace("-", "_"):
         name = ("loose_" if line.loose else "") + _OPTIONS[line.name]
-    # The server of a new pod starts before its plugins are installed.
+    # Plugin variables need the `loose_` prefix, because a new server starts before its plugins are installed.
     if PLUGIN_VARIABLES.fullmatch(line.name) and not line.loose:
         name = f"loose_{name}"
     return f"{name.lower()}{equals}{value}"
@@ -211,7 +211,7 @@ def has_value(name: str, expected: str, settings: Mapping[str, str]) -> bool:
     if normalized.isdigit() and actual.isdigit() and rounded(name, int(normalized), settings) == int(actual):
         return True
     if name in ("optimizer_switch", "optimizer_trace"):
-        # The value may set only some flags, but the server lists all of them.
+        # Compare as a subset, because an option file may set only some flags while the server lists all of them.
         return set(_words(expected)) <= set(_words(actual))
     if name == "sql_mode" and _COMBINED_MODES & set(_words(expected)):
         return set(_words(expected)) <= set(_words(actual))
@@ -220,7 +220,7 @@ def has_value(name: str, expected: str, settings: Mapping[str, str]) -> bool:
 
 def rounded(name: str, value: int, settings: Mapping[str, str]) -> int:
     """Round an in-range value as the server would, given its global variables in `settings`."""
-    if name == "innodb_buffer_pool_size":  # Rounded up to a whole number of chunks per instance.
+    if name == "innodb_buffer_pool_size":  # The server rounds up to a whole number of chunks per instance.
         unit = int(settings.get("innodb_buffer_pool_chunk_size") or 1)
         unit *= int(settings.get("innodb_buffer_pool_instances") or 1)
         return -(-value // unit) * unit
@@ -237,12 +237,13 @@ _HAS_FLAGS = re.compile(r"\s*(loose[_-])?optimizer[_-](switch|trace|trace[_-]fea
 def split_settings(line: str) -> list[str]:
     """Split settings typed on one line, such as ``a=1, b=2 GB``, into the lines of an option file.
 
-    A comma separates settings only if ``name=`` follows it. It never does so in quotes, in a comment, or in a value
-    that is itself a list of ``flag=value`` pairs, such as the value of optimizer_switch.
+    A comma is a separator only if it is followed by ``name=``. Commas inside quotes, comments and lists of
+    ``flag=value`` pairs (such as the value of `optimizer_switch`) are never separators.
     """
     settings = []
     while not _HAS_FLAGS.match(line) and (found := _SETTING.match(line)):
-        value = re.sub(r"(?i)^(\d+) *([KMGT])(i?B|i)?$", r"\1\2", found[2])  # MySQL's size suffixes are powers of 1024.
+        # Shorten units such as "GB" and "GiB" to MySQL's suffixes, which are powers of 1024.
+        value = re.sub(r"(?i)^(\d+) *([KMGT])(i?B|i)?$", r"\1\2", found[2])
         if re.fullmatch(r"[\w., -]+", value):
             value = re.sub(r" *, *", ",", value)
         settings.append(found[1] + value)

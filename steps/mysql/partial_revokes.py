@@ -1,7 +1,7 @@
-"""The partial_revokes variable, which affects privileges and must have the same value on all members.
+"""Keeps the `partial_revokes` variable, which affects privileges, consistent across members.
 
-Accounts are replicated to a new member, but persisted variables are not. If partial_revokes is OFF, ``_`` and ``%`` in
-a grant are wildcards, so a grant on ``app_1`` also applies to ``app21``.
+A new member receives the accounts through replication, but not the persisted variables. If `partial_revokes` is OFF on
+that member, ``_`` and ``%`` in a grant are wildcards, so a grant on ``app_1`` also applies to ``app21``.
 """
 
 from __future__ import annotations

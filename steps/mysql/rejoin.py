@@ -10,9 +10,9 @@ from steps.mysql.topology import Topology, executed_gtids
 from steps.mysql.waiting import ClusterSnapshot
 
 APPLY_LAG_SECONDS = 1.0
-"""Time within which a member must apply the primary's current transactions to count as caught up.
+"""A member is considered caught up if it applies the primary's current transactions within this many seconds.
 
-The applier queue is not a reliable indicator, because it is never empty under a constant write load.
+The length of the applier queue is not used, because the queue is never empty under a constant write load.
 """
 
 QUEUE_SQL = (
@@ -24,7 +24,7 @@ QUEUE_SQL = (
 def why_not_rejoined(
     snapshot: ClusterSnapshot, original: ServerInstance, method: Method, credentials: Credentials
 ) -> str:
-    """Return why the server that replaces `original` is not yet ONLINE and caught up, or an empty string if it is."""
+    """Return why a restarted server is not yet ONLINE and caught up, or an empty string if it is."""
     pod = next((server for server in snapshot.servers if name_of(server) == original.pod), None)
     if pod is None:
         return f"{original.pod} has no pod yet"

@@ -1,7 +1,7 @@
 """A rolling restart of a cluster's servers that keeps the quorum throughout.
 
-The cluster is read again before each restart. A failover therefore changes which server is next, and an interrupted run
-resumes from the current state.
+The cluster's state is read again before each restart, so the order adapts to a failover and an interrupted run can
+resume.
 """
 
 from __future__ import annotations
@@ -37,20 +37,20 @@ from steps.mysql.waiting import OPERATOR_SECONDS, ClusterSnapshot, read_cluster,
 from steps.polling import now, poll
 
 UNRECOVERABLE_SECONDS = 20.0
-"""How long a pod must appear unrecoverable before the restart fails. A registry outage may be brief."""
+"""Seconds that a pod must stay unrecoverable before the restart fails, so that a brief registry outage is tolerated."""
 NOT_LOWEST_VERSION = "not the lowest version in the group"
 NEWER_PRIMARY_REFUSALS = (NOT_LOWEST_VERSION, "version that is greater than the one of some of the members")
-"""Errors that MySQL returns if the new primary runs a newer version than another member.
+"""Fragments of the errors that MySQL returns if the new primary runs a newer version than another member.
 
-The first is from 8.4.2 and 9.7.4, the second from 8.0.33. Because of this rule, the last old member in an upgrade
-cannot hand over the primary role before it restarts.
+The first wording is from 8.4.2 and 9.7.4, the second from 8.0.33. During an upgrade, this restriction prevents
+switching away from a primary that is the last member on the old version.
 """
 STABLE_TIMEOUT = 60.0
-"""Timeout between restarts, in seconds, for all members to be ONLINE and all pods to be ready."""
+"""Maximum seconds to wait between restarts for all members to be ONLINE and all pods to be ready."""
 EVICTION_SECONDS = 60.0
 """How long a disruption budget may block an eviction while all members are ONLINE.
 
-A budget's status lags by a few seconds. A budget that blocks for longer than this will never allow the eviction.
+A budget's status lags by only a few seconds, so a budget that blocks for longer is assumed to block permanently.
 """
 EVICTION_RETRY_SECONDS = 1.0
 TRANSACTION_SECONDS = 20
@@ -169,7 +169,7 @@ class _RollingRestart:
             )
 
     def _record_identities(self, snapshot: ClusterSnapshot) -> None:
-        """Record each server's pod UID or container ID, unless the caller supplied it. A restart changes this ID."""
+        """Record each server's pod UID or container ID to detect its restart. IDs from the caller take precedence."""
         instances = {
             server.pod: server
             for server in map(server_instance, snapshot.servers)
@@ -183,7 +183,10 @@ class _RollingRestart:
         return {server.pod: server for server in instances if not self._options.is_restarted(server)}
 
     def _wait_until_stable(self, number: int) -> ClusterSnapshot:
-        """Wait until it is safe to stop a server. A resumed run also waits for the member that it had stopped."""
+        """Wait until it is safe to stop a server.
+
+        A resumed run also waits for the member that the interrupted attempt stopped.
+        """
         snapshot = read_cluster(self._kube, self._cluster, self._credentials)
         self._check_may_continue(snapshot)
         allow_outage = self._options.allow_outage
@@ -230,7 +233,7 @@ class _RollingRestart:
         return wait_until(self._kube, self._cluster, self._credentials, unmet_or_stopped, what=goal, deadline=deadline)
 
     def _switch(self, topology: Topology, remaining: Collection[str]) -> None:
-        """Make the preferred candidate among the restarted members the primary."""
+        """Switch the primary to the best candidate among the members that were already restarted."""
         assert topology.primary is not None
         old_primary = topology.primary.pod
         queued = applier_queues(topology.primary, self._credentials)
@@ -243,7 +246,7 @@ class _RollingRestart:
         except StepError as error:
             if not any(refusal in str(error) for refusal in NEWER_PRIMARY_REFUSALS):
                 raise
-            # The group elects a new primary as soon as the old one shuts down cleanly.
+            # Restart the primary without a switch. After a clean shutdown, the group elects a new one at once.
             log("primary-switch-failed", pod=new_primary, was=old_primary, why=str(error))
             self._group_elects = True
             return
@@ -275,7 +278,10 @@ class _RollingRestart:
         )
 
     def _rejoin_condition(self, server: ServerInstance) -> Callable[[ClusterSnapshot], str]:
-        """Return the condition for `wait_until`. It raises if the pod is unrecoverable for UNRECOVERABLE_SECONDS."""
+        """Return the `wait_until` condition for a server's rejoin.
+
+        The condition raises an error if the pod stays unrecoverable for `UNRECOVERABLE_SECONDS`.
+        """
         since: list[float] = []
 
         def unmet(snapshot: ClusterSnapshot) -> str:
@@ -312,13 +318,13 @@ class _RollingRestart:
         )
 
     def _evict(self, server: ServerInstance, number: int) -> None:
-        """Request the eviction of the pod with this UID until it is accepted."""
+        """Request the eviction of a server's pod, and retry until the eviction is accepted."""
         deadline = now() + EVICTION_SECONDS
         is_blocked = False
-        # Only a disruption budget causes a timeout here. Conflicts are retried until the pod is evicted or gone.
+        # The deadline applies only while a disruption budget blocks the eviction. Conflicts are retried indefinitely.
         for attempt, _ in enumerate(poll(math.inf, interval=EVICTION_RETRY_SECONDS)):
             if attempt:
-                # Another member may have failed: a budget allows the next eviction long before that member rejoins.
+                # Check the group again, because a budget allows evictions before a failed member has rejoined.
                 self._wait_until_stable(number)
             try:
                 self._kube.evict(server.pod, uid=server.uid)
@@ -340,7 +346,7 @@ class _RollingRestart:
             except Unreachable as error:
                 if "PodDisruptionBudget" not in str(error):
                     raise
-                # Kubernetes responds with status 500 to the eviction of a pod that two budgets select.
+                # Kubernetes responds with status 500 if more than one PodDisruptionBudget selects the pod.
                 raise Refused(
                     f"{server.pod} was not restarted, because its pod cannot be evicted. {str(error).rstrip('.')}. "
                     f"Delete all budgets but one, or {METHOD_SERVER_HINT}."

@@ -21,7 +21,7 @@ START_SECONDS = 600
 
 
 class Method(StrEnum):
-    """The scope of a restart: the whole pod, which also picks up a changed ConfigMap, or only mysqld."""
+    """Whether to restart the whole pod or only mysqld. Only a pod restart picks up a changed ConfigMap."""
 
     POD = "pod"
     SERVER = "server"
@@ -29,7 +29,7 @@ class Method(StrEnum):
 
 @dataclass(frozen=True)
 class ServerInstance:
-    """One run of a server process, with the identifiers that change when it restarts.
+    """One mysqld process from start to exit, with the identifiers that change when the server restarts.
 
     Attributes:
         uid: UID of the pod.
@@ -47,7 +47,7 @@ class ServerInstance:
     grace_seconds: int = 30
 
     def identity(self, method: Method) -> str:
-        """Return the ID that a restart by `method` changes, or an empty string if the server has none yet."""
+        """Return the pod UID or the container ID, depending on `method`. It is empty if the server has none yet."""
         return self.uid if method is Method.POD else self.container
 
     def started_at(self, method: Method) -> str:
@@ -65,7 +65,7 @@ def server_instance(pod: Object) -> ServerInstance:
         pod=name_of(pod),
         uid=str(meta.get("uid") or ""),
         created=str(meta.get("creationTimestamp") or ""),
-        # The ID of a terminated container remains in the status until the next container runs.
+        # Ignore the ID unless the container is running, because the status keeps the ID of a terminated container.
         container=str(server.get("containerID") or "") if running else "",
         started=str(running.get("startedAt") or ""),
         grace_seconds=30 if grace is None else int(grace),
@@ -170,7 +170,7 @@ def too_few_servers(servers: int) -> list[str]:
 
 
 def outage_notice(pod: str) -> str:
-    """Return the plan line that announces the outage while the only server restarts."""
+    """Return the line of the plan that warns about downtime in a single-server cluster."""
     return f"take the database down until {pod}, its only server, has restarted"
 
 

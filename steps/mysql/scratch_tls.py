@@ -15,9 +15,9 @@ CLOCK_SKEW = timedelta(hours=1)
 
 
 def add_certificates(cluster: Object, secret: Object, namespace: str) -> None:
-    """If mysql-tls-verify is on, give a scratch cluster its own CA. Both manifests are changed in place.
+    """If `mysql-tls-verify` is on, give a scratch cluster its own CA. `cluster` and `secret` are modified in place.
 
-    The certificates go into the Secret with the cluster's root password, so that they are deleted with it.
+    The certificates are stored in the same Secret as the root password, so that they are deleted with the cluster.
     """
     if not tls.is_required():
         return
@@ -54,7 +54,7 @@ def issue(subject: str, names: list[str]) -> dict[str, str]:
         .public_key(ca_key.public_key())
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
     )
-    # Members also present the certificate as clients, when they join the group.
+    # Allow client authentication too, because a member uses this certificate as a client when it joins the group.
     usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
     server = (
         base.subject_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, subject)]))

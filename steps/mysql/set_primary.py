@@ -1,4 +1,4 @@
-"""A planned and verified switch of the primary."""
+"""Switches the primary of a cluster and verifies the result."""
 
 from __future__ import annotations
 
@@ -65,8 +65,8 @@ def move_primary(
 def require_settled(snapshot: ClusterSnapshot, pod: str) -> None:
     """Refuse to make `pod` the primary while the operator has pending operations that the switch would break.
 
-    A switch from a primary that is missing from the metadata to a listed member is always allowed, because it repairs
-    the cluster.
+    If the current primary is missing from the cluster metadata, a switch to a registered member is always allowed,
+    because that repairs the cluster.
 
     Raises:
         Refused: The operator has pending operations.

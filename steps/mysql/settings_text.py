@@ -11,9 +11,9 @@ from steps.mysql.option_file import Line
 EXAMPLE = "max_connections=300; wait_timeout=900"
 
 _NAME = re.compile(r"[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)?")
-"""A variable name. Variables of a component have its name as a prefix, as in validate_password.length."""
+"""Matches a variable name, with an optional component prefix as in `validate_password.length`."""
 _SEPARATOR = re.compile(r"""('[^'\n]*'|"[^"\n]*")|[^\S\n]*;[^\S\n]*""")
-"""A semicolon, or a quoted value (group 1), which may contain semicolons."""
+"""Matches a separating semicolon. Quoted values match as group 1, so that semicolons inside them can be skipped."""
 
 _MISTAKES = (
     (r".*\S\s+[\w.-]+\s*=.*", f"separate settings with semicolons, as in {EXAMPLE}"),
@@ -57,7 +57,7 @@ def _problem(line: Line) -> str:
     if is_setting and not _NAME.fullmatch(line.name):
         return f"{raw[:60]!r} is not a setting; write name=value, as in {EXAMPLE}"
     is_quoted = raw.partition("=")[2].lstrip().startswith(("'", '"'))
-    # A list such as log_error_suppression_list may consist of numbers and commas.
+    # Do not mistake a list of numbers, as in `log_error_suppression_list`, for a number with thousands separators.
     is_list = line.name.endswith("_list") and " " not in line.written
     if line.value is None or is_quoted or is_list:
         return ""

@@ -21,10 +21,10 @@ FIELDS: dict[str, type] = {
     **dict.fromkeys(("datadirVolumeClaimTemplate", "datadirPermissions", "podSpec", "podAnnotations"), dict),
     **dict.fromkeys(("podLabels", "keyring", "router", "service", "metrics", "logs"), dict),
 }
-"""The fields that a copy can use, with their types. Any other field is dropped, including those of newer operators."""
+"""The spec fields that can be copied, with their types. All others are dropped, including fields of newer operators."""
 
 _NEVER_MISSED = ("secretName", "initDB", "baseServerId")
-"""Dropped fields that are not reported, because every cluster needs its own values."""
+"""Fields that are dropped without being reported, because each cluster needs its own values for them."""
 
 _OBJECTS = re.compile(
     r"(router\.)?(podSpec|podLabels|podAnnotations)|(router\.)?podSpec\.(containers|initContainers|volumes)\[\]"
@@ -79,7 +79,7 @@ class SourceSpec:
         return str(lookup(self.spec, "datadirVolumeClaimTemplate", "resources", "requests", "storage") or "")
 
     def to_json(self) -> dict[str, Any]:
-        """Return the form that a backup stores, which has no values that may be secret."""
+        """Return the JSON form that is stored in a backup. Values that may be secret are removed."""
         spec, withheld = without_secrets(self.spec)
         return {
             "name": self.name,

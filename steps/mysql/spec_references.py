@@ -32,7 +32,7 @@ The operator inserts most other values into YAML text, where a line break could 
 
 
 def references(spec: dict[str, Any], *, optional: bool = False) -> list[tuple[str, str]]:
-    """Return the kind and name of each object that the pods need. With `optional`, include optional references."""
+    """Return the kind and name of each object that a spec refers to. Set `optional` to include optional references."""
     found = set()
     for path, value in walk(spec):
         if not isinstance(value, dict) or (value.get("optional") is True and not optional):
@@ -46,7 +46,7 @@ def references(spec: dict[str, Any], *, optional: bool = False) -> list[tuple[st
 def missing_objects(kube: Kube, spec: dict[str, Any]) -> list[str]:
     """Return the objects that a spec needs and the namespace lacks, such as "Secret shop-ca"."""
     used = dict(spec)
-    if spec.get("tlsUseSelfSigned"):  # The operator ignores the TLS Secrets in this case.
+    if spec.get("tlsUseSelfSigned"):  # The operator ignores the TLS Secrets if it uses self-signed certificates.
         used.update(tlsCASecretName="", tlsSecretName="", router={**spec.get("router", {}), "tlsSecretName": ""})
     if not spec.get("metrics", {}).get("enable"):
         used.pop("metrics", None)
@@ -66,7 +66,7 @@ def exists(kube: Kube, kind: str, name: str) -> bool:
 
 
 def excessive_access(spec: dict[str, Any]) -> list[str]:
-    """Return the parts of a spec that give access to a node, or to the accounts and keys of Tiphys."""
+    """Return the parts of a spec that would give a pod access to its node or to Tiphys's accounts and keys."""
     found = {f"{kind} {name}" for kind, name in references(spec, optional=True) if name.startswith("tiphys-")}
     for path, value in walk(spec):
         if value and _NODE_ACCESS.fullmatch(path):

@@ -14,7 +14,7 @@ _PUBLIC_VARIABLE = re.compile(
 _FREE_TEXT = ("command", "args", "httpHeaders", "rawConfig")
 """Fields that are always removed, because passwords in them cannot be detected."""
 _INDIVISIBLE = ("livenessProbe", "readinessProbe", "startupProbe", "lifecycle", "options", "bootstrapOptions")
-"""Fields that are invalid or change their meaning if a part is removed."""
+"""Fields that are kept or removed as a whole, because removing a part would invalidate them or change their meaning."""
 _USER_MAPS = ("podAnnotations", "annotations", "volumeAttributes", "options")
 
 _WORDS = r"pass(word|wd|phrase)?|pwd?|secret|token|credentials?|(api|access|private|license)[-_.]?key|authorization|dsn"
@@ -33,7 +33,7 @@ _COMMENT = re.compile(r"""('[^']*'|"[^"]*")|\s*#.*""")
 
 
 def without_secrets(spec: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
-    """Return a spec without the values that may be secret, and the paths of those values."""
+    """Return a copy of a spec without potentially secret values, and the paths of the removed values."""
     withheld: list[str] = []
     kept: dict[str, Any] = _clean({key: value for key, value in spec.items() if key != "mycnf"}, "", withheld)
     if spec.get("mycnf"):
@@ -42,7 +42,7 @@ def without_secrets(spec: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
 
 
 def _clean(value: Any, path: str, withheld: list[str]) -> Any:
-    """Return a cleaned copy of `value`, or None if it is withheld entirely."""
+    """Return a copy of `value` without potentially secret parts, or None if the whole value must be removed."""
     field = path.rpartition(".")[2]
     inner: list[str] = []
     result = value

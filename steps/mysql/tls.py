@@ -1,4 +1,4 @@
-"""The setting mysql-tls-verify, which makes steps verify certificates against each cluster's own CA."""
+"""Implements the setting `mysql-tls-verify`, which makes steps verify certificates against each cluster's own CA."""
 
 from __future__ import annotations
 
@@ -53,10 +53,10 @@ class Trust:
     service: str
 
     def names_a_server(self, certificate: Mapping[str, Any]) -> bool:
-        """Return whether a certificate is valid for the DNS name of one of the cluster's server pods.
+        """Return whether a certificate is valid for the DNS name of any of the cluster's server pods.
 
-        The operator gives all servers the same certificate, so checking for one particular pod would add nothing. Any
-        cluster domain is accepted, because the Kubernetes API does not report it.
+        The operator gives all servers the same certificate, so there is no point in checking for a specific pod. Any
+        cluster domain is accepted, because the Kubernetes API does not expose the actual domain.
         """
         service = r"[a-z0-9.-]+".join(map(re.escape, self.service.split("{domain}")))
         pattern = re.compile(rf"(\*|{re.escape(self.cluster)}-(\d+|\*))\.{service}", re.IGNORECASE)
@@ -64,7 +64,7 @@ class Trust:
 
 
 def host_names(certificate: Mapping[str, Any]) -> list[str]:
-    """Return the DNS names in a result of `SSLSocket.getpeercert`. The common name counts only if there are none."""
+    """Return the DNS names in a result of `SSLSocket.getpeercert`, falling back to the common name."""
     names = [value for kind, value in certificate.get("subjectAltName", ()) if kind == "DNS"]
     return names or [value for part in certificate.get("subject", ()) for key, value in part if key == "commonName"]
 
@@ -102,7 +102,7 @@ def trust_for(kube: Kube, cluster: Object) -> Trust | None:
         key = next((key for key in CA_KEYS if key in values), None)
         if key is None:
             raise Refused(f"{problem} has no CA (its keys: {', '.join(sorted(values)) or 'none'}). {fix}")
-        # Bundles often have comments, and the ssl module accepts only ASCII.
+        # Strip non-ASCII characters, which can occur in a bundle's comments and which the `ssl` module rejects.
         authority = values[key].encode("ascii", "ignore").decode()
         verifying_context(authority)
     except NotFound as error:
@@ -116,7 +116,7 @@ def trust_for(kube: Kube, cluster: Object) -> Trust | None:
 def verifying_context(authority: str) -> ssl.SSLContext:
     """Return the shared TLS context that trusts these PEM certificates and none of the system's."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False  # Steps connect to IP addresses. See Trust.names_a_server.
+    context.check_hostname = False  # Steps connect by IP address, so `Trust.names_a_server` checks the name instead.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # The cluster's CA may be an intermediate CA.
     context.load_verify_locations(cadata=authority)
     return context

@@ -17,7 +17,7 @@ from steps.mysql.connection import SERVER_PORT, Credentials, close, connect, que
 from steps.mysql.tls import NOT_VERIFIED
 
 IN_GROUP = ("ONLINE", "RECOVERING", "UNREACHABLE")
-"""States of a member that belongs to the group. An OFFLINE or ERROR member reports only itself."""
+"""States in which a server is part of the group. A server that is OFFLINE or in ERROR sees only itself."""
 
 VIEW_SQL = (
     "SELECT member_id, member_host, member_port, member_state, member_role, member_version"
@@ -170,9 +170,9 @@ def majority_topology(
 ) -> Topology:
     """Derive the topology from the members' views.
 
-    A view counts if its server is in a group and can reach more than half of it. Two views agree if they list the same
-    members. Agreeing views form a majority if they come from more than half of the members that they list. The primary
-    is the member that more than half of the group reports as the ONLINE primary.
+    A view is considered only if its server is in a group and can reach more than half of that group. Views that list
+    the same members form a majority if more than half of those members reported them. The primary is the member that
+    more than half of the group reports as the ONLINE primary.
     """
     agreeing: dict[frozenset[str], list[View]] = {}
     for view in views.values():
@@ -182,13 +182,13 @@ def majority_topology(
     if not majorities:
         return Topology(cluster, expected, views=views, unreachable=unreachable)
     # Two groups can each have a majority, for example if a server bootstrapped its own group.
-    # Use the larger group. If both are the same size, neither can be chosen.
+    # Use the larger group. If both are the same size, report that there is no majority.
     majorities.sort(key=lambda pair: len(pair[0]), reverse=True)
     if len(majorities) > 1 and len(majorities[0][0]) == len(majorities[1][0]):
         return Topology(cluster, expected, views=views, unreachable=unreachable)
     ids, holders = majorities[0]
     primary_id = _elected(holders, len(ids))
-    # The primary's own view has the most recent member states.
+    # Prefer the primary's own view, which has the most recent member states.
     freshest = next((view for view in holders if view.own_id == primary_id), holders[0])
     members = tuple(sorted(freshest.group, key=lambda member: (member.pod, member.host, member.port)))
     primary = next((member for member in members if member.id == primary_id), None)

@@ -18,7 +18,7 @@ OPERATOR_SECONDS = 120.0
 """Time to wait for the operator to finish setting up servers. After an error, the operator retries 60 s later."""
 
 METADATA_SECONDS = 10.0
-"""How long to retry failed reads of the cluster metadata. A primary rejects all queries during a switchover."""
+"""Seconds to retry reading the cluster metadata, which fails while the primary is being switched."""
 
 FAILOVER_SECONDS = 45.0
 """Time to wait for a group to detect a failed primary and elect a new one.
@@ -32,7 +32,7 @@ class ClusterRejected(BadParameters):
 
 
 def is_rejected(cluster: Object) -> bool:
-    """Return whether the operator rejected an InnoDBCluster. That is the only cause of the status INVALID."""
+    """Return whether the operator rejected an InnoDBCluster, which it indicates with the status INVALID."""
     status = (cluster.get("status") or {}).get("cluster") or {}
     return status.get("status") == "INVALID"
 
@@ -56,7 +56,7 @@ class ClusterSnapshot:
         return sum(is_ready(pod) for pod in self.routers)
 
     def missing(self, servers: int, routers: int) -> str:
-        """Describe how the cluster differs from `servers` ONLINE members and `routers` ready Routers, if it does."""
+        """Describe any mismatch with the expected numbers of ONLINE members and ready Routers, or return ""."""
         unmet = []
         if not (self.topology.primary and self.topology.online == len(self.topology.members) == servers):
             unmet.append(f"members: {self.topology.summary()}")
@@ -164,7 +164,7 @@ def wait_until(
         try:
             snapshot = read_cluster(kube, cluster, credentials)
             missing = unmet(snapshot)
-        except Temporary as error:  # For example, the API server is restarting.
+        except Temporary as error:  # Keep polling, for example while the API server restarts.
             missing = str(error)
         if not missing:
             return snapshot  # type: ignore[return-value]

@@ -189,7 +189,7 @@ def describe(option: click.Option) -> Parameter:
         case other if other is click.FLOAT:
             kind = "number"
     if enum and not option.required and option.default is None:
-        enum = ("", *enum)  # Argo rejects a default that is not in the enum.
+        enum = ("", *enum)  # Allow the empty default, because Argo rejects a default that is not in the enum.
     name = max(option.opts, key=len).removeprefix("--")
     default = None if option.required else as_text(option.default)
     return Parameter(name, option.help or "", default, enum, kind, minimum, maximum, text)

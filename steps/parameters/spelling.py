@@ -38,8 +38,8 @@ _BOOLEANS |= dict.fromkeys(("false", "f", "no", "n", "off", "0"), "false")
 def normalize(form: str, value: str) -> str:
     """Return the standard spelling of a value. If `form` is empty, only surrounding whitespace is removed.
 
-    An unrecognized value is left for validation to reject. A value is never normalized to an empty string, because that
-    often means "everything".
+    An unrecognized value is returned as it is, so that validation can reject it. A non-empty value is never normalized
+    to an empty string, because an empty parameter often means "everything".
     """
     return _FORMS[form](value.strip(_SPACE)) or value
 
@@ -102,7 +102,8 @@ def _number_of(unit: int, text: str) -> str:
 def _size(text: str) -> str:
     if found := re.fullmatch(f"({_NUMBER}) *([KMGTPE])IB?", text.upper()):
         return f"{found[1]}{found[2]}i"
-    found = re.fullmatch(f"({_NUMBER}) *([MGTPgtp])", text)  # In Kubernetes, a lowercase m means milli.
+    # A lowercase "m" is not converted, because it means milli in Kubernetes.
+    found = re.fullmatch(f"({_NUMBER}) *([MGTPgtp])", text)
     return found[1] + found[2].upper() if found else text
 
 

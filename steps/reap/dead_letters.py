@@ -1,7 +1,7 @@
-"""Dead letters, which are ConfigMaps that record events for which the Sensor could not create a run.
+"""Dead letters: ConfigMaps that record the events for which the Sensor could not create a run.
 
 Argo Events also writes a dead letter for a duplicate event, because it treats the API server's "already exists"
-response as a failure. The reap step deletes those.
+response as a failure. The `reap` step deletes the dead letters of such duplicates.
 """
 
 from __future__ import annotations

@@ -94,14 +94,14 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     all_locks = [*locks.values(), *(entry.lock for entry in entries), *(lock for _, lock in cordons), *policies]
     now = datetime.now(UTC)
     stale = {lock.workflow for lock in all_locks if is_stale(lock, phases, now)}
-    # Rolling back these faults may restart servers, so they are handled last.
+    # Handle these faults last, because rolling them back may restart servers.
     slow_faults = (settings_undo.NAME, rollback.NAME)
     slow = {name: lock for name, lock in locks.items() if lock.fault in slow_faults and lock.workflow in stale}
     wait_for_pods(kube, stale)
     count, errors = 0, ErrorCollector()
     with errors.collect(what="idle label of schedule-binlogs"):
         resume_if_needed(kube)
-    # An orphaned drill rolls back its own changes when it is stopped.
+    # Stopping an orphaned drill is enough, because the drill then rolls back its own changes.
     for run in stop_drills.orphans(runs):
         with errors.collect(run=run, what="orphaned drill of a game day"):
             stop_drills.stop(kube, run)
@@ -135,16 +135,16 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                 log("leftover-found", cluster=name, workflow=lock.workflow, fault=lock.fault)
                 undo.undo(kube, cluster, lock)
                 count += 1
-            if not scratch_cluster.is_scratch(cluster):  # Drills never run on scratch clusters.
+            if not scratch_cluster.is_scratch(cluster):  # Skip scratch clusters, because drills never run on them.
                 count += clear_ledger(kube, cluster, max(0.0, deadline - polling.now()) if is_locked else 0.0)
-    # The journal also lists deleted scratch clusters whose volumes still exist.
+    # Also consult the journal, which lists scratch clusters that were deleted but still have volumes.
     scratch = dict(scratch_cluster.orphans(clusters, phases, OVER))
     for entry in entries:
         if entry.lock.fault == scratch_cluster.NAME:
             if entry.lock.workflow in stale:
                 scratch[entry.cluster] = entry.lock.workflow
             continue
-        # Entries that still had a cluster and a lock were already rolled back above.
+        # Roll back stale journal entries whose cluster or lock is gone. The other entries were handled above.
         if entry.lock.workflow in stale and entry.lock.workflow not in {item.workflow for item in slow.values()}:
             with errors.collect(cluster=entry.cluster, workflow=entry.lock.workflow, fault=entry.lock.fault):
                 if journal.find(kube, entry.lock.workflow) is not None:
@@ -154,7 +154,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     for cluster, mode in topology_undo.overdue_clusters(clusters, phases, now):
         name = str(cluster["metadata"]["name"])
         with errors.collect(cluster=name, workflow=mode.workflow, what="multi-primary mode"):
-            # Read the mode again. A user may have switched back or removed the time limit since.
+            # Read the mode again, in case a user has switched back or removed the time limit in the meantime.
             current_cluster = kube.find("innodbclusters", name)
             if current_cluster is not None and multi_primary.read(current_cluster) == mode:
                 log("leftover-found", cluster=name, workflow=mode.workflow, what="multi-primary mode")
@@ -164,7 +164,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
         with errors.collect(cluster=name, workflow=workflow, what="scratch cluster"):
             log("leftover-found", cluster=name, workflow=workflow, what="scratch cluster")
             count += scratch_cluster.remove(kube, name, workflow, seconds=SCRATCH_TIMEOUT)
-            # The entry of another runbook stays until the rest of its cleanup has succeeded.
+            # Keep a journal entry that belongs to another runbook until that runbook's cleanup has succeeded.
             if (left := journal.find(kube, workflow)) and left.lock.fault == scratch_cluster.NAME:
                 journal.remove(kube, workflow)
     for name, lock in slow.items():
@@ -217,7 +217,7 @@ def _delete_letter(kube: Kube, letter: str) -> None:
 
 
 class ErrorCollector:
-    """Collects cleanup errors so that the remaining cleanups continue. The next run of reap retries the failed ones."""
+    """Collects errors so that one failed cleanup does not stop the others. The next `reap` run retries the failures."""
 
     def __init__(self) -> None:
         self._first: Exception | None = None
@@ -244,10 +244,10 @@ def _lock_of_node(note: Cordon) -> ClusterLock:
 
 
 def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
-    """Wait up to `PODS_TIMEOUT` until these workflows have no running pods.
+    """Wait up to `PODS_TIMEOUT` until the given workflows have no running pods.
 
-    After SIGTERM, a step uses its grace period to end its own fault. An earlier rollback could miss changes that the
-    step makes during that time.
+    After SIGTERM, a step uses its grace period to undo its own fault. A rollback that starts before the step has exited
+    could miss the step's last changes.
     """
     from steps.kube.drain import WORKFLOW_LABEL
 
@@ -287,7 +287,7 @@ def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
     if runs is None:
         return 0
     # A drill locks its cluster before it creates the write ledger.
-    # Reading the lock after the ledger therefore protects the rows of a running drill.
+    # Check the lock after reading the ledger, so that the rows of a running drill are never deleted.
     current_cluster = kube.find("innodbclusters", str(cluster["metadata"]["name"]))
     if current_cluster is None or cluster_lock.read(current_cluster) is not None:
         return 0

@@ -122,7 +122,7 @@ class Drawing:
 
 
 def highest(points: Sequence[tuple[float, float]], bin_width: float) -> list[tuple[float, float]]:
-    """Return the highest point in each time bin, so that a long run needs few dots and keeps its peaks.
+    """Downsample a series to the highest point in each time bin, which preserves its peaks.
 
     Args:
         points: (time, value) pairs in any order.

@@ -112,7 +112,7 @@ class Bucket(Layered):
                     self._put(key, content)
                 elif code not in ("PreconditionFailed", "412"):
                     raise
-                # An earlier attempt may have succeeded even though its response was lost.
+                # Compare the content, because an earlier attempt may have succeeded even though its response was lost.
                 elif self.get(key) != content:
                     raise ObjectExists(
                         f"S3 bucket {self.name} already contains {key} with different content. Another process is "
@@ -216,7 +216,7 @@ class Sealer(Protocol):
 class Upload:
     """A streaming upload of one object that keeps at most one part in memory.
 
-    `key` may be changed until the first part is full, which sets `begun`. All parts except the last have the same size.
+    `key` may be changed until the first part is full (see `begun`). All parts except the last have the same size.
     An upload that is neither finished nor aborted creates no object, but its parts still use storage.
 
     Args:
@@ -358,7 +358,10 @@ class Upload:
         self._parts.append({"ETag": etag, "PartNumber": number, **checksum})
 
     def _abort_others(self) -> None:
-        """Abort this key's multipart uploads that were orphaned by a lost response. Errors are only logged."""
+        """Abort any duplicate multipart uploads of this key that were created by retried requests.
+
+        Errors are logged, not raised.
+        """
         bucket, client = self.bucket.name, self.bucket.client
         try:
             with translate_errors(f"look for other uploads of {self.key}", bucket):
@@ -372,7 +375,8 @@ class Upload:
         """Return whether an earlier attempt completed the upload even though its response was lost."""
         from botocore.exceptions import ClientError
 
-        if self.bucket.prefix:  # HeadObject may be denied for a missing key (see `Layered._read_own`).
+        # List the key instead of using HeadObject, which may be denied for a missing key (see `Layered._read_own`).
+        if self.bucket.prefix:
             return self.bucket.own.keys(self.key).get(self.key) == self.size
         try:
             response = self.bucket.client.head_object(Bucket=self.bucket.name, Key=self.key)

@@ -72,7 +72,8 @@ def _page(layer: Bucket, prefix: str, after: str, limit: int) -> list[StoredObje
         page = with_retries(f"list {full_prefix}", layer.name, lambda: layer.client.list_objects_v2(**arguments))
         if page.get("Contents") or not page.get("IsTruncated"):
             return _objects_in(page, layer, prefix)
-        arguments["ContinuationToken"] = page["NextContinuationToken"]  # An empty page is not necessarily the last one.
+        # Continue with the next page, because S3 can return an empty page before the end of a listing.
+        arguments["ContinuationToken"] = page["NextContinuationToken"]
 
 
 def _objects_in(page: Any, layer: Bucket, prefix: str) -> list[StoredObject]:
@@ -127,15 +128,16 @@ def abort_upload(bucket: Bucket, upload: OpenUpload) -> None:
 
 
 def delete_objects(bucket: Bucket, keys: Iterable[str]) -> None:
-    """Delete objects in batches, ignoring those that do not exist. `keys` is read as the batches are sent.
+    """Delete objects in batches, ignoring those that do not exist. `keys` is consumed lazily.
 
-    Keys whose deletion the server does not confirm are deleted with one request each, which reports any error.
+    If the server does not confirm the deletion of a key, that key is retried in a separate request, so that any error
+    is reported.
     """
     remaining, refused = iter(keys), False
 
     def delete_batch(batch: list[str]) -> list[str]:
         nonlocal refused
-        if refused or len(batch) <= CONCURRENCY:  # A batch this small can be deleted with concurrent single requests.
+        if refused or len(batch) <= CONCURRENCY:  # Small batches are deleted with concurrent single-object requests.
             return batch
         request = {"Bucket": bucket.name, "Delete": {"Objects": [{"Key": bucket.full_key(key)} for key in batch]}}
         try:
@@ -144,7 +146,8 @@ def delete_objects(bucket: Bucket, keys: Iterable[str]) -> None:
             )
         except Temporary:
             raise
-        except StepError as error:  # Some servers lack DeleteObjects or require a checksum that boto3 omits.
+        except StepError as error:
+            # Fall back to single deletions. Some servers lack DeleteObjects or require a checksum that boto3 omits.
             refused = True
             log("batch-deletion-refused", reason=str(error))
             return batch

@@ -22,8 +22,8 @@ class Layered(ABC):
     """Maps keys to a bucket's two layers: the objects stored under its key prefix, and those stored without it.
 
     Attributes:
-        prefix: Key prefix with a trailing slash, or an empty string. Keys are relative to it, unless they begin with
-            it, as the keys of Argo's artifacts do.
+        prefix: Key prefix with a trailing slash, or an empty string. It is prepended to every key that does not
+            already start with it. Argo's artifact keys, for example, include the prefix.
         unprefixed: The layer of objects that were stored without a prefix, or None if there is only one layer.
     """
 
@@ -38,7 +38,7 @@ class Layered(ABC):
 
     @property
     def own(self) -> Self:
-        """A view of this bucket without the `unprefixed` layer. All writes go to this view."""
+        """A view of this bucket that excludes objects stored without the key prefix. All writes use this view."""
         if self.unprefixed is None:
             return self
         own = copy.copy(self)
@@ -49,14 +49,14 @@ class Layered(ABC):
         return key if key.startswith(self.prefix) else self.prefix + key
 
     def relative_key(self, full_key: str, listed: str) -> str:
-        """Strip the bucket's key prefix from `full_key`, unless the listing request (`listed`) included that prefix."""
+        """Strip the bucket's key prefix from `full_key`, unless the listed prefix (`listed`) also starts with it."""
         return full_key if listed.startswith(self.prefix) else full_key.removeprefix(self.prefix)
 
     def url(self, key: str = "") -> str:
         return f"s3://{self.name}/{self.full_key(key)}"
 
     def holder(self, prefix: str) -> Self:
-        """Return the bucket layer that has objects under `prefix`. Return `own` if both layers do, or neither does."""
+        """Return the bucket's unprefixed view if only that view has objects under `prefix`, and `own` otherwise."""
         if self.unprefixed is not None and not self.own.keys(prefix):
             with self.tolerating_denial(self.unprefixed):
                 if self.unprefixed.keys(prefix):
@@ -65,7 +65,7 @@ class Layered(ABC):
 
     @contextmanager
     def tolerating_denial(self, layer: Self, action: str = "read") -> Iterator[None]:
-        """Suppress an S3 access denial if `layer` is the `unprefixed` layer, and log one warning per action."""
+        """Suppress access-denied errors for objects outside the bucket's key prefix, and warn once per action."""
         try:
             yield
         except ObjectUnreadable as error:
@@ -82,9 +82,10 @@ class Layered(ABC):
                 )
 
     def each_layer(self, prefix: str, request: Callable[[Self], _T], action: str = "read") -> list[_T]:
-        """Call `request` on each accessible bucket layer that can have keys under `prefix`, and return the results.
+        """Call `request` for the unprefixed objects and then for the prefixed objects (`own`), and return the results.
 
-        The result for `own` comes last.
+        The unprefixed objects are skipped if access to them is denied, or if `prefix` starts with the bucket's key
+        prefix.
         """
         results = []
         if self.unprefixed is not None and not prefix.startswith(self.prefix):
@@ -93,10 +94,10 @@ class Layered(ABC):
         return [*results, request(self.own)]
 
     def read(self, key: str, request: Callable[[str], _T]) -> _T:
-        """Call `request` with the object's full key in each layer, and return the first result.
+        """Call `request` with the object's full key, first with the bucket's key prefix and then without it.
 
         Raises:
-            ObjectNotFound: No accessible layer has the key.
+            ObjectNotFound: The object was not found in either place.
         """
         try:
             return self._read_own(key, request)
@@ -110,7 +111,7 @@ class Layered(ABC):
         try:
             return request(self.full_key(key))
         except ObjectUnreadable as error:
-            # S3 may deny access to a missing key if the permission to list the bucket is limited to a prefix.
+            # If ListBucket is limited to a prefix, S3 may report a missing key as access denied. Check with a listing.
             if self.prefix and is_denied(error) and key not in self.own.keys(key):
                 raise ObjectNotFound(f"{self.url(key)} does not exist.") from error
             raise

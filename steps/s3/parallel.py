@@ -30,7 +30,7 @@ def map_ahead(
     try:
         pending = deque(islice(submitted, 1))
         while pending:
-            # Add one concurrent request per result, so that the first request is not slowed by the others.
+            # Ramp up the concurrency by one request per result, so that the first result arrives quickly.
             pending.extend(islice(submitted, min(2, window - len(pending))))
             yield pending.popleft().result()
             pending = pending or deque(islice(submitted, 1))

@@ -7,7 +7,7 @@ import re
 RESERVED = ("asked", "backups", "binlogs", "history", "readers", "removing", "runs", "verifications")
 """Top-level folders that Tiphys uses if no key prefix is set.
 
-A prefix must not be inside one of them, or its objects would be mistaken for unprefixed data.
+A key prefix must not start with one of these folders, or its objects would be mistaken for unprefixed data.
 """
 
 MAX_LENGTH = 200

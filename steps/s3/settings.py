@@ -276,7 +276,7 @@ def _credentials(given: Mapping[str, str]) -> tuple[str | None, str | None, str 
     try:
         parser.read_string(given["S3_CREDENTIALS"])
     except configparser.Error as error:
-        # The parser's message would quote the line, which may contain the secret.
+        # Omit the parser's message, because it quotes the invalid line, which may contain the secret key.
         raise BadParameters(
             f"S3_CREDENTIALS ({_ORIGINS['S3_CREDENTIALS']}) is not a valid AWS credentials file "
             f"({type(error).__name__}); expected a [profile] header and lines such as aws_access_key_id = ..."

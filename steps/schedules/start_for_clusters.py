@@ -1,9 +1,11 @@
 """The `start-for-clusters` step, which starts one run of a template for each cluster that has opted in.
 
-A schedule cannot name a target, so it starts this step. The step finds the InnoDBClusters with an opt-in label
-(``tiphys.dev/backups: "on"``, ``tiphys.dev/game-day: "on"``) and creates a Workflow for each. It does not wait for
-them, because each Workflow waits for its own locks and reports its own failure. A run that never started would go
-unnoticed, so this step fails if it cannot start one, or if a cluster's newest good backup or verification is too old.
+Schedules do not know which clusters exist, so they run this step. It finds the InnoDBClusters with an opt-in label
+(``tiphys.dev/backups: "on"``, ``tiphys.dev/game-day: "on"``) and creates a Workflow for each. It does not wait for the
+Workflows, because each one acquires its own locks and reports its own failure.
+
+To keep a missed run from going unnoticed, the step fails if it cannot start a run, or if a cluster's newest good backup
+or verification is too old.
 """
 
 from __future__ import annotations
@@ -40,7 +42,7 @@ FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
     PRUNE: {"dry-run": "false"},
     GAME_DAY: {"dry-run": "false"},
 }
-"""Parameters of scheduled runs in addition to `cluster`. Unlike manual pruning, scheduled pruning is not a dry run."""
+"""Extra parameters of scheduled runs, by template. `dry-run` is turned off, because pruning defaults to a dry run."""
 
 SCHEDULED_TIME = "workflows.argoproj.io/scheduled-time"
 """Annotation that Argo sets on the runs of a CronWorkflow."""
@@ -52,7 +54,7 @@ TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
 FAILED = ("Failed", "Error")
 
 WEEKLY_BACKUP = "tiphys.dev/weekly-backup"
-"""Annotation with the parameters of a second backup, which the nightly schedule starts on one `day` of the week."""
+"""Annotation with the parameters of an additional weekly backup. The nightly schedule starts it on the given `day`."""
 WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 
 
@@ -177,10 +179,12 @@ def new_workflow(template: Object, cluster: Object, day: str) -> Object:
 
 
 def weekly_workflow(template: Object, cluster: Object, day: str) -> Object | None:
-    """Return the cluster's additional backup if one is due on this day. It inherits no parameter of the nightly one.
+    """Return the Workflow for a cluster's weekly backup, or None if none is due on `day`.
+
+    The weekly backup does not inherit the parameters of the nightly backup.
 
     Raises:
-        BadParameters: The annotation is invalid. This is reported on every day.
+        BadParameters: The annotation is invalid. This is raised even on days when no weekly backup is due.
     """
     if template["metadata"]["name"] != BACKUP or not (values := _read_annotation(template, cluster, WEEKLY_BACKUP)):
         return None
@@ -217,8 +221,8 @@ def _workflow(template: Object, cluster: Object, suffix: str, parameters: Mappin
 def annotated_parameters(template: Object, cluster: Object) -> dict[str, str]:
     """Return the parameters in a cluster's annotation ``tiphys.dev/TEMPLATE``, a list of ``name=value`` pairs.
 
-    Argo silently accepts parameters that a template does not declare, so the names are validated here. The
-    prune-backups step reads its annotation itself, so that manual runs use the same rules.
+    The names are validated here, because Argo silently accepts parameters that a template does not declare. The
+    annotation for `prune-backups` is read by that step itself, so that it also applies to manual runs.
 
     Raises:
         BadParameters: The annotation is malformed or sets an unknown parameter.
@@ -263,7 +267,7 @@ def create_run(kube: Kube, run: Object) -> int:
         labels = existing["metadata"].get("labels") or {}
         wanted = run["metadata"]["labels"]
         if any(labels.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
-            # A webhook caller can choose the suffix of a run's name. That must not silently suppress a scheduled run.
+            # Fail rather than skip the scheduled run. A webhook caller could have chosen the same run name.
             raise ScheduleProblem(
                 f"today's run was not started, because the run {name} already exists and was not created by a "
                 f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). See `tiphys logs {name}`, "
@@ -310,7 +314,7 @@ def age_problem(catalog: Catalog, backups: Sequence[Backup], template: str, limi
         backups: The backups of one cluster, newest first.
         template: Either backup or verify-backup.
         limit: The maximum age.
-        first: Whether this is the cluster's first scheduled run, in which case having none is not a problem.
+        first: Whether this is the cluster's first scheduled run, in which case no backup is expected yet.
     """
     if template == VERIFY:
         passed = [backup.verification for backup in backups if backup.verification and backup.verdict == PASS]

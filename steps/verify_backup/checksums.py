@@ -1,8 +1,8 @@
 """Table checksums that the server computes, one key range at a time.
 
-A range's checksum is the number of its rows and the sum of 64 bits of each row's SHA-256. Unlike XOR, a sum does not
-cancel duplicate rows. The hashed text encodes a row unambiguously, and does not use the dump's encoding, so that it
-also reveals values that a dump changes.
+The checksum of a range consists of its row count and the sum of its row hashes (64 bits of SHA-256). A sum is used
+because duplicate rows would cancel out under XOR. Rows are encoded unambiguously for hashing. The encoding differs from
+the dump's, so that values corrupted by the dump are detected too.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class TableChecksums:
 
 
 class UnhashableRow(StepError):
-    """The server could not hash a whole row."""
+    """The server could not hash a row, because a value exceeds `max_allowed_packet`."""
 
 
 def _value_sql(column: Column) -> str:
@@ -68,13 +68,15 @@ def _value_sql(column: Column) -> str:
     if kind in _BY_NUMBER:
         value = f"CAST({name} AS UNSIGNED)"
     elif kind in _FLOATING:
-        value = f"CAST({name} AS DOUBLE)"  # A FLOAT converted to text has only six digits.
+        # Cast to DOUBLE, because a FLOAT is rounded to six digits when it is converted to text.
+        value = f"CAST({name} AS DOUBLE)"
     elif column.integer or kind in _BY_TEXT:
         value = name
     elif kind in _SHORT:
         value = f"CONCAT(LENGTH({name}), ':', CAST({name} AS BINARY))"
     else:
-        value = f"SHA2({name}, 256)"  # CONCAT returns NULL if its result exceeds max_allowed_packet.
+        # Hash long values separately, because CONCAT returns NULL if its result exceeds `max_allowed_packet`.
+        value = f"SHA2({name}, 256)"
     return f"IF({name} IS NULL, 'N', CAST({value} AS BINARY))" if column.nullable else f"CAST({value} AS BINARY)"
 
 
@@ -97,7 +99,7 @@ def read_checksum(connection: Any, table: TableSource, keys: KeyRange) -> Checks
     sizes = [_size_sql(column) for column in table.columns]
     size = " + ".join([str(1 + 8 * sizes.count("8")), *(each for each in sizes if each != "8")])
     found = query(connection, f"SELECT COUNT(*), SUM({number}), SUM({size}) FROM {table.origin}{table.where(keys)}")
-    # If the text of a JSON value is too long, the server hashes an empty string and only issues a warning.
+    # Check the warnings, because the server hashes an empty string instead of failing if a JSON value is too long.
     for _, code, message in query(connection, "SHOW WARNINGS"):
         if code == _PACKET_OVERFLOW:
             raise UnhashableRow(f"{message}; raise max_allowed_packet")
@@ -167,7 +169,7 @@ def checksum_snapshot(
         for walker in walkers:
             while not stopped.is_set():
                 checksum = _try(walker.found, read_range, connection, walker)
-                # This also fails if the transaction, and with it the snapshot, has ended.
+                # Release the metadata lock. This statement also fails if the snapshot's transaction has ended.
                 query(connection, "ROLLBACK TO SAVEPOINT unlocked")
                 if checksum is None:
                     break
@@ -183,7 +185,9 @@ def checksum_snapshot(
 
 
 def checksum_again(connections: Sequence[Any], tables: Sequence[TableChecksums]) -> list[TableChecksums]:
-    """Checksum the same columns and key ranges as in `tables` on another server, whose data must not change.
+    """Compute checksums on a second server for the columns and key ranges in `tables`.
+
+    The data on that server must not change during the call.
 
     Raises:
         mysql.connector.Error: The server is unavailable.
@@ -226,7 +230,7 @@ def _try(found: TableChecksums, read: Callable[..., Checksum | None], *arguments
 
 
 def _on_each(connections: Sequence[Any], work: Callable[[Any], None], stopped: threading.Event) -> None:
-    """Run `work` on each connection in a thread; the first error sets `stopped`."""
+    """Run `work` on each connection in its own thread. If any thread fails, set `stopped` and raise its error."""
 
     def run(connection: Any) -> None:
         try:

@@ -1,8 +1,8 @@
-"""Implements compare=source, which compares a restored backup with a snapshot of the live cluster.
+"""Implements `compare=source`, which compares a restored backup with a snapshot of the live cluster.
 
 The restored copy is first recovered to the snapshot's GTID set. The source is not locked while its rows are read, so
-DDL can invalidate a table's checksum. Such a table is compared again in a later snapshot, to which the copy is then
-recovered.
+concurrent DDL can invalidate a table's checksum. In that case, a new snapshot is taken, the copy is recovered to it,
+and the table is compared again.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ ARCHIVE_SECONDS = 120.0
 
 @dataclass(frozen=True, kw_only=True)
 class CompareOptions:
-    """The parameters compare-server, parallel and rate-limit (MB per second; 0 for no limit)."""
+    """The values of the parameters `compare-server`, `parallel` and `rate-limit` (in MB/s, or 0 for no limit)."""
 
     server: str = ""
     parallel: int = 4
@@ -50,7 +50,7 @@ class CompareOptions:
 
 
 def wait_for_archive(archive: Archive, gtids: GtidSet) -> GtidSet:
-    """Wait for an archive to reach a GTID set, as long as it makes progress. Return the GTIDs it still lacks."""
+    """Wait until the archive contains `gtids` or stops making progress. Return the GTIDs that are still missing."""
     lacking, progressed = gtids, now()
     for _ in (attempts := poll(ARCHIVE_SECONDS, interval=0.5)):
         extent = archive.extent()
@@ -63,12 +63,12 @@ def wait_for_archive(archive: Archive, gtids: GtidSet) -> GtidSet:
 
 
 class SourceComparison:
-    """Compares a restored backup, recovered from its binlog archive, with its source cluster.
+    """Recovers a restored backup from its binlog archive, and compares the result with the source cluster.
 
     Args:
-        archive: The binlog archive that continues the backup.
+        archive: The binlog archive to replay on top of the backup.
         copy: The scratch cluster's primary.
-        live: Finds the source's servers.
+        live: Returns the addresses and credentials of the source's servers.
 
     Attributes:
         result: The findings so far. They stay valid if `run` raises an error.
@@ -152,7 +152,7 @@ class SourceComparison:
         found.exceptions["The backup excludes these schemas and tables"] += self._backup.exclude
         for item in found.differences:
             self._differences.setdefault((item.kind, item.name, item.detail), item)
-        # A table that is missing from the restored copy has already been reported as a difference.
+        # Skip tables that are missing from the restored copy. They have already been reported as differences.
         present = [name for name in source.checksums if name in copy.tables]
         uncompared = self._compare_rows(source, present, connections)
         before = self.result
@@ -181,7 +181,7 @@ class SourceComparison:
         readable = [name for name in names if name not in uncompared]
         copies = checksum_again(connections, [source.checksums[name] for name in readable])
         for name, copy in zip(readable, copies, strict=True):
-            # COUNT(*) does not use the key ranges, so it detects rows that the ranges miss on both servers.
+            # Count the rows separately, to detect rows that the key ranges miss on both servers.
             rows = 0 if copy.error else int(query(connections[0], f"SELECT COUNT(*) FROM {name}")[0][0])
             detail = describe_rows(source.checksums[name], copy, rows)
             if detail and name in source.changed:

@@ -88,7 +88,10 @@ def replay_problems(replay: ReplayResult | None) -> list[str]:
 
 
 def describe_recovery(replay: ReplayResult | None, summary: ComparisonSummary) -> str:
-    """Return the clause that follows "the backup restores" in the summary, or "" if there is nothing to add."""
+    """Return the clause about the binlog replay and the comparison for the summary sentence, or "" if there is none.
+
+    The clause follows the words "the backup restores".
+    """
     if replay and replay.problem:
         return "but its binlog archive cannot recover it to the present"
     if replay and replay.incomplete and summary.status != "different":

@@ -36,7 +36,7 @@ MAX_NAMES = 20
 
 @dataclass
 class _TableFindings:
-    """The findings for one table, which several threads update."""
+    """The findings for one table. Several threads update them concurrently."""
 
     rows: int = -1
     same: int = 0
@@ -110,7 +110,8 @@ def _tasks(
             with lock:
                 found.bad.append(f"CHECK TABLE reports: {'; '.join(wrong[:3])}")
         elif not size and [kind for kind, _ in messages] == ["note"]:
-            found.check = "not supported"  # Only an empty table can still use an engine such as MEMORY.
+            # An empty table may use an engine that does not support CHECK TABLE, such as MEMORY.
+            found.check = "not supported"
         elif found.check != "OK":
             with lock:
                 found.bad.append(f"CHECK TABLE returned {found.check} instead of OK")

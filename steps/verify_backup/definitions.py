@@ -29,7 +29,7 @@ _CHARACTERS = re.compile(r" CHARACTER SET (\w+)(?: COLLATE (\w+))?")
 _TABLE_CHARACTERS = re.compile(r"^\).* DEFAULT CHARSET=(\w+)(?: COLLATE=(\w+))?", re.MULTILINE)
 _COLLATIONS = "SELECT character_set_name, default_collate_name FROM information_schema.character_sets"
 _SPACE = re.compile(r"(`[^`\n]*`|'(?:[^'\\\r\n]|\\.)*')|\s+")
-"""Matches whitespace, or captures a quoted string, in which whitespace is significant."""
+"""Matches whitespace to collapse. Quoted strings match as group 1, so that their whitespace can be preserved."""
 _FOREIGN = re.compile(r"  CONSTRAINT `(?:[^`]|``)*` FOREIGN KEY ")
 
 
@@ -120,13 +120,13 @@ def normalize(kind: str, made: Iterable[Statement], collations: Mapping[str, str
         sql = _MARKS.sub("", statement.sql).strip()
         if _CREATE.match(sql) and kind == "table":
             sql = _with_collations(_COUNTER.sub(r"\1", _OWN_KEY.sub("", sql)), collations)
-            # Foreign keys that were added after the load are listed in a different order.
+            # Sort the foreign keys, because adding them after the load changes their order.
             lines = [line.rstrip(",") for line in sql.split("\n")]
             sql = "\n".join(sorted(lines, key=lambda line: line if _FOREIGN.match(line) else ""))
         if _CREATE.match(sql) or _KEPT_SETTING.match(sql):
             texts.append(_SPACE.sub(lambda found: found[1] or " ", sql))
     text = "; ".join(texts)
-    # MySQL can add parentheses to a view's definition each time the view is created.
+    # Ignore parentheses in views, because MySQL can add more each time a view is created.
     return re.sub(r"[()]", "", text) if kind == "view" else text
 
 

@@ -132,7 +132,10 @@ def _compare_account(account: str, source: Inventory, copy: Inventory, found: Fi
 
 
 def _can_grant(copy: Inventory, grant: str, column: str) -> bool:
-    """Return whether a grant's object exists. MySQL keeps grants on dropped objects, but does not accept new ones."""
+    """Return whether the object of a grant exists in the restored copy.
+
+    MySQL keeps grants on dropped objects, but such grants cannot be restored.
+    """
     if (granted_object := object_of_grant(grant)) is None:
         return True
     kind = re.search(r" ON (FUNCTION|PROCEDURE|LIBRARY) `", grant)
@@ -162,7 +165,7 @@ def describe_rows(source: TableChecksums, copy: TableChecksums, copy_rows: int) 
     else:
         return ""
     key = source.table.key
-    # Report only integer keys, because other keys may hold e-mail addresses or tokens.
+    # Show key values only for integer keys, because other keys may contain e-mail addresses or tokens.
     if key and key[0].integer:
         bounds = dict.fromkeys(_bounds(keys, len(key)) for keys in _joined(unequal) if keys.low or keys.high)
         detail += f", with {quoted(key[0].name)} {join_names(list(bounds), 5)}" if bounds else ""

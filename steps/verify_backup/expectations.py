@@ -84,7 +84,7 @@ def mismatch(expect: Any, rows: Sequence[Sequence[Any]], moment: datetime, writt
 
     Args:
         moment: The time of the backup's snapshot, with a time zone. Times without a zone are read as UTC.
-        written: `expect` as it is spelled in the YAML file. A value may match either reading.
+        written: `expect` before YAML's type conversion. The result may match either `expect` or `written`.
     """
     written = written or expect
     if isinstance(expect, list):
@@ -222,7 +222,8 @@ def _parse_age(text: str) -> float | None:
     """Convert an age such as ``1d`` or ``1 hour 30 minutes`` to seconds. Return None if the text is not an age."""
     if _AGE_PART.sub("", text).lower() not in ("", "ago") or not (parts := _AGE_PART.findall(text)):
         return None
-    if any(unit == "M" or unit.lower() not in _AGE_UNITS for _, unit in parts):  # "M" could mean minutes or months.
+    # Reject "M", which could mean minutes or months.
+    if any(unit == "M" or unit.lower() not in _AGE_UNITS for _, unit in parts):
         return None
     return sum((1.0 if count.isalpha() else float(count)) * _AGE_UNITS[unit.lower()] for count, unit in parts)
 

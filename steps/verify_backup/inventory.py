@@ -50,7 +50,7 @@ class ObjectName(NamedTuple):
 
 
 class TableVersion(NamedTuple):
-    """A fingerprint that changes whenever DDL may have changed the rows stored under a table's name."""
+    """A table's fingerprint, which changes whenever DDL may have replaced or altered the table's rows."""
 
     columns: int | None
     storage: frozenset[tuple[Any, ...]]
@@ -87,7 +87,10 @@ class Inventory:
 
 
 def read_inventory(connection: Any, selection: Selection) -> Inventory:
-    """Read the selected objects and accounts. No DDL may run concurrently. The session's settings are changed."""
+    """Read the selected objects and accounts.
+
+    The caller must prevent concurrent DDL. This function changes session variables.
+    """
     query(connection, SESSION_SQL)
     # Cached statistics are enough for the progress report. Refreshing them would open every table.
     query(connection, "SET SESSION information_schema_stats_expiry = DEFAULT")
@@ -120,18 +123,18 @@ def _names(schema: SchemaInfo) -> Iterator[ObjectName]:
 
 
 def _definition(connection: Any, name: ObjectName) -> list[Statement]:
-    # `show_definition` may scan the table, which is too slow while the instance lock is held.
+    # Avoid `show_definition` for tables. It may scan the table, which is too slow under the instance lock.
     if name.kind == "table":
         return [Statement(read_exact_definition(connection, name.schema, name.name))]
     return show_definition(connection, name.schema, name.kind, name.name or name.schema, invisible_key=True)
 
 
 def read_versions(connection: Any, tables: Iterable[ObjectName]) -> dict[ObjectName, TableVersion]:
-    """Return the current `TableVersion` fingerprint of each table. DDL may run concurrently.
+    """Return the current `TableVersion` fingerprint of each table. This is safe to call while DDL is running.
 
-    InnoDB's table IDs reveal changes that the column definitions do not: swapped tables, exchanged or truncated
-    partitions, and a column that was dropped and added again. Tables whose names differ only in special characters or
-    in case share their storage entries, which at worst causes one more snapshot.
+    The fingerprint includes InnoDB's table IDs, which reveal changes that column definitions do not: swapped tables,
+    exchanged or truncated partitions, and a column that was dropped and added again. Tables whose names differ only in
+    case or special characters are not distinguished, which at worst causes an extra snapshot.
     """
     query(connection, SESSION_SQL)
     columns = {(as_text(schema), as_text(table)): int(total) for schema, table, total in query(connection, _COLUMNS)}

@@ -43,7 +43,7 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
         def build() -> tuple[Object, Object]:
             resource, secret = new_scratch(kube, order, workflow)
             spec, manifest = resource["spec"], backup.manifest
-            # The source's version and settings may have changed since the backup.
+            # Use a version and settings that suit the backup, because the source cluster may have changed since.
             if version_problems(manifest.server_version, spec.get("version", "")):
                 spec["version"] = version_for(manifest.server_version)
             mycnf = spec.get("mycnf", "")

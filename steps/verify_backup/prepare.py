@@ -211,7 +211,7 @@ def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
 def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False) -> Manifest | str:
     """Return a backup's manifest, or an error message if the manifest is damaged.
 
-    The errors below are raised instead of returned, because they do not show that the backup is damaged.
+    Problems that do not indicate a damaged backup are raised as exceptions instead.
 
     Args:
         key: The manifest's S3 key.
@@ -238,7 +238,7 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
                 f"{FORMAT}. Verify it with the version that created it, or a newer one."
             )
         if document.get("encryption") and not locked:
-            # Decrypting with the key also detects changes to tiphys.json itself.
+            # Decrypting the manifest also verifies that it has not been modified.
             content = Cipher.of(document, Keyring.read(os.environ)).open_manifest(content)
         return Manifest.parse(content, physical=True)
     except (InvalidDump, DecryptionError) as error:

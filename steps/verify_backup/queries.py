@@ -33,7 +33,7 @@ class UserQuery:
     Attributes:
         sql: A single statement.
         expect: See :mod:`steps.verify_backup.expectations`.
-        written: `expect` as it is spelled in the file, if YAML changed the spelling. Either reading may match.
+        written: `expect` before YAML's type conversion, if that differs. The result may match either value.
     """
 
     name: str
@@ -66,7 +66,8 @@ def parse_queries(data: Mapping[str, str], place: str) -> list[UserQuery]:
     Raises:
         BadParameters: An entry is invalid. The message starts with `place` and names the key, entry and field.
     """
-    from steps.verify_backup.queries_yaml import load_both_ways  # Importing yaml would slow every step's startup.
+    # Imported here, because importing `yaml` would slow down the startup of every step.
+    from steps.verify_backup.queries_yaml import load_both_ways
 
     parsed: list[UserQuery] = []
     for key in sorted(data):
@@ -141,13 +142,14 @@ def _run_query(target: Target, user_query: UserQuery, snapshot_time: datetime, t
         try:
             rows, bad = _rows(connection, user_query.sql)
             if time.monotonic() - started >= timeout:
-                bad = f"the query timed out after {timeout:g} s"  # An interrupted SLEEP() returns 1 instead of failing.
+                # Check the elapsed time, because an interrupted SLEEP() returns 1 instead of failing.
+                bad = f"the query timed out after {timeout:g} s"
             answer_text = format_answer(rows)
             bad = bad or mismatch(user_query.expect, rows, snapshot_time, user_query.written)
         except mysql.connector.Error as error:
             timed_out = time.monotonic() - started >= timeout
             if error.errno in CONNECTION_ERRORS and not timed_out:
-                raise  # A lost connection does not show that the data is wrong.
+                raise  # Do not record a lost connection as a failed check, because it says nothing about the data.
             bad = f"the query timed out after {timeout:g} s" if timed_out else f"the query failed: {error}"
     seconds = time.monotonic() - started
     log("query-checked", name=user_query.name, good=not bad, why=bad, seconds=round(seconds, 3))

@@ -1,7 +1,8 @@
 """Loads the YAML of user-defined queries without losing the spelling of unquoted values.
 
-YAML 1.1 reads ``NO`` as false, ``01234`` as 668 and ``12:30:00`` as 45000. Only the type of the query's result shows
-which reading the user meant, so the document is loaded twice: with YAML's types, and with values as written.
+YAML 1.1 reads ``NO`` as false, ``01234`` as 668 and ``12:30:00`` as 45000. Whether the user meant that conversion is
+not known until the query has returned a result. The document is therefore loaded twice: once with YAML's type
+conversion, and once with the values as written.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ for _type in ("bool", "int", "float", "timestamp", "value", "merge"):
 
 
 def load_both_ways(text: str, location: str) -> tuple[Any, Any]:
-    """Return the document with YAML's types, and the same structure with its scalars as written.
+    """Parse a YAML document twice: once with YAML's type conversion, and once with scalars kept as strings.
 
     Raises:
         BadParameters: The text is not valid YAML, or an `expect` has no value. The message starts with `location`.

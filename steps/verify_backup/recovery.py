@@ -25,10 +25,10 @@ from steps.verify_backup.scratch_cluster import stop_events
 
 
 class ScratchRecovery:
-    """Replays an archive into a scratch cluster that holds `backup`, in one or more stages.
+    """Replays a binlog archive, in one or more stages, into a scratch cluster to which `backup` was restored.
 
     Attributes:
-        result: The replay so far. Its `transactions` is None before the first stage.
+        result: The result of the replay so far. `result.transactions` is None before the first stage.
     """
 
     def __init__(self, archive: Archive, backup: Backup, scratch: Target) -> None:
@@ -44,7 +44,8 @@ class ScratchRecovery:
         """
         started = time.monotonic()
         plan = self._plan(gtids)
-        outputs = self.replay(plan, accept_missing=True)  # The report lists the objects that differ.
+        # Do not fail on objects that cannot be recovered, because the report lists them.
+        outputs = self.replay(plan, accept_missing=True)
         incomplete = "" if outputs.verdict == "complete" else outputs.missing_objects or "see the log of verify-replay"
         self.result = ReplayResult(
             transactions=len(plan.gtids),
@@ -55,7 +56,7 @@ class ScratchRecovery:
         )
 
     def replay(self, plan: RecoveryPlan, *, accept_missing: bool = False) -> RestoreOutputs:
-        """Apply the transactions of a plan that the scratch cluster lacks."""
+        """Apply the plan's transactions that the scratch cluster does not have yet."""
         if plan.backup.physical:
             with self._scratch.session() as connection:
                 plan = continuing(plan, read_baseline(connection))
@@ -67,7 +68,7 @@ class ScratchRecovery:
         plan = plan_recovery(self._archive.bucket, [self._backup], RecoveryTarget(), keyring, [self._archive])
         if gtids is None:
             return plan
-        # `gtids` may not be a prefix of the archive, because members can commit independent transactions in any order.
+        # Select by GTID instead of by position, because members can commit independent transactions in any order.
         wanted = gtids - gtids_of(self._backup)
         if lacking := wanted - plan.gtids:
             raise StepError(f"The binlog archive for {self._backup.name} does not contain {lacking}.")
@@ -80,7 +81,7 @@ class ScratchRecovery:
         with self._scratch.session() as connection:
             stop_events(connection)
             query(connection, "SET GLOBAL group_replication_transaction_size_limit = 0")
-            # A recovery restores these values when it ends, so the event scheduler stays off.
+            # Save the current settings. The recovery restores them when it ends, which keeps the event scheduler off.
             current = {name: query(connection, f"SELECT @@global.{name}")[0][0] for name in SETTINGS}
             settings = {name: value for name, value in current.items() if value != "DISABLED"}
             state = read_recovery(connection) or RecoveryState(backup=backup.name, workflow="", settings=settings)

@@ -72,9 +72,10 @@ def _live_cluster(kube: Kube, name: str) -> tuple[Mapping[str, str], Credentials
 def check_archive(
     bucket: Bucket, backup: Backup, scratch: Target, live: LiveCluster, compare: CompareOptions | None = None
 ) -> ReplayResult:
-    """Replay the archive that continues a backup into a server that holds that backup.
+    """Replay the binlog archive on a server to which `backup` was restored.
 
-    With `compare`, the replay ends at a snapshot of the live cluster, and the two are compared.
+    If `compare` is given, the replay stops at a snapshot of the live cluster, and the server is compared with that
+    snapshot.
 
     Raises:
         Temporary: S3 or the scratch cluster is unavailable. Calling this again resumes the replay.
@@ -122,9 +123,9 @@ def check_archive(
 
 
 def _find_history(bucket: Bucket, backup: Backup, *, wait: bool) -> Extent | None:
-    """Return the extent of the binlog archive that continues a backup, or None if there is no such archive.
+    """Return the extent of the binlog archive that can be replayed on a backup, or None if there is no such archive.
 
-    If `wait` is true and the archive has not reached the backup yet, wait for it first.
+    If `wait` is true, first wait for the archive to catch up with the backup.
     """
     for archive in archives_of(bucket, backup.namespace, backup.cluster):
         extent = archive.extent() if belongs_to(backup, archive.history) else None
@@ -143,7 +144,7 @@ def _forked(reason: str) -> ReplayResult:
 
 
 def _behind_backup(extent: Extent, backup: Backup) -> ReplayResult:
-    """Report a binlog archive that ends before the backup, which is acceptable only within its allowed lag."""
+    """Return the result for an archive that ends before the backup. Only excessive lag is reported as a problem."""
     ends = f"The binlog archive ends at {iso(extent.complete_until)}, before this backup"
     if extent.status and time.time() - backup.begin.timestamp() < extent.status.max_lag_seconds:
         return ReplayResult(notes=(f"{ends}, so there was nothing to replay yet.",))

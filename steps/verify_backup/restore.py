@@ -50,7 +50,7 @@ def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
     try:
         rows = provide_server(client.connect(namespace), request)
     except Temporary:
-        raise  # An outage of S3 or the server is not the backup's fault. A retry resumes the restore.
+        raise  # Do not blame the backup for an outage of S3 or the server. A retry resumes the restore.
     except StepError as error:
         failure, refused = str(error), isinstance(error, (Refused, BadParameters))
         log("restore-failed", error=type(error).__name__, message=failure)
@@ -62,7 +62,7 @@ def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
 def provide_server(
     kube: Kube, order: VerificationRequest, workflow: str = "", part: tuple[Source, RestorePlan] | None = None
 ) -> int:
-    """Provide a scratch cluster that holds the backup, and return the number of rows loaded. A retry resumes.
+    """Restore the backup into a scratch cluster, and return the number of rows loaded. A retry resumes the restore.
 
     Args:
         workflow: The run that owns the cluster, or an empty string if an earlier step has started it.
@@ -74,7 +74,7 @@ def provide_server(
     if workflow:
         found = kube.find("innodbclusters", order.scratch)
         if found and (found.get("status") or {}).get("createTime"):
-            # A server that restarted during a replay does not become ONLINE without help.
+            # Recover any server that restarted during a replay, because it does not become ONLINE by itself.
             wait_for_servers(kube, order.scratch, root_credentials(kube, found))
         start_scratch(kube, order, workflow)
     if part is None:
@@ -83,7 +83,7 @@ def provide_server(
 
 
 def load_part(scratch: Target, source: Source, plan: RestorePlan, backup: str, run: str) -> int:
-    """Load some tables of a backup and return the number of rows, or 0 if a replay has already begun on them."""
+    """Load the tables in `plan` and return the number of rows. Do nothing if a binlog replay has already started."""
     with scratch.session() as connection:
         if read_recovery(connection):
             return 0
@@ -101,7 +101,7 @@ def run_restore_step(order: VerificationRequest, namespace: str) -> int:
     options = [f"--namespace={namespace}", f"--cluster={order.scratch}", f"--backup={order.backup}"]
     options.append(f"--parallel={order.parallel}")
     if order.keyless:
-        # Group Replication needs a primary key, and the goal is to prove that the rows can be restored.
+        # Add invisible primary keys, because Group Replication would otherwise reject the rows of these tables.
         options.append("--invisible-key=true")
     with restore.make_context("restore", options) as context:
         restored = restore.function(**context.params)

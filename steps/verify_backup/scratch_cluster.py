@@ -49,7 +49,7 @@ from steps.verify_backup.scratch_spec import COPIED_FIELDS as COPIED_FIELDS
 from steps.verify_backup.scratch_spec import scratch_fields, source_from_backup
 
 NAME = "verify-backup"
-"""The runbook name in the journal entry."""
+"""The runbook name under which scratch clusters are recorded in the journal."""
 OLD_FINALIZER = "tiphys.dev/scratch"
 REQUESTED = "tiphys.dev/requested-at"
 """Annotation that records when the scratch cluster was requested, as an ISO timestamp with milliseconds."""
@@ -70,7 +70,8 @@ class VerifyScratchOutputs:
 def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchOutputs:
     """Create the scratch cluster and wait until its servers are ONLINE."""
     request = load_record(VerificationRequest, order)
-    if request.method == PHYSICAL:  # verify-restore creates the cluster, because the operator needs its address.
+    # For a physical backup, verify-restore creates the cluster, because the operator needs that step's address.
+    if request.method == PHYSICAL:
         times = ScratchTimes(request.scratch, now(), now(), version_for(request.server_version), request.servers)
     else:
         times = start_scratch(client.connect(namespace), request, workflow)
@@ -127,7 +128,7 @@ def _name_suffix(workflow: str) -> str:
 
 
 def _is_scratch_of(cluster: Object, workflow: str) -> bool:
-    """Return whether a cluster is a workflow's scratch cluster. A copy with the same label but another name is not."""
+    """Return whether a cluster is a workflow's scratch cluster. Both its label and its name must match."""
     metadata = cluster["metadata"]
     return (metadata.get("labels") or {}).get(LABEL) == workflow and str(metadata["name"]).endswith(
         _name_suffix(workflow)
@@ -197,7 +198,7 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
 def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[Object, Object]:
     """Add the scratch cluster to the journal, and return the InnoDBCluster and the Secret to create."""
     name = order.scratch
-    # A workflow has one entry. If another runbook has written it, that runbook's cleanup removes the scratch cluster.
+    # Do not overwrite the workflow's entry if another runbook wrote it. That runbook's cleanup removes this cluster.
     if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
@@ -236,11 +237,11 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
     if found is not None and not found["metadata"].get("deletionTimestamp"):
         kube.delete("innodbclusters", name, uid=str(found["metadata"]["uid"]))
         log("scratch-cluster-deletion-started", cluster=name)
-    # Wait for the server pods to stop first. Otherwise, their deleted volumes would be recreated.
+    # Wait for the server pods to stop before deleting their volumes, or the volumes would be recreated.
     for elapsed in polling.poll(math.inf, interval=0.5):
         if not (pods := kube.all("pods", f"{CLUSTER_LABEL}={name}")):
             break
-        # Oracle's pods have a grace period of 120 s, and sleep for 60 s of it (cluster_objects.py, 9.1).
+        # Allow for the pods' grace period. It is 120 s, including a 60 s sleep (cluster_objects.py, operator 9.1).
         timeout = max(seconds, *(float(pod["metadata"].get("deletionGracePeriodSeconds") or 0) for pod in pods))
         if elapsed > timeout:
             raise Temporary(f"{len(pods)} pods of scratch cluster {name} have not stopped in {timeout:.0f} s")

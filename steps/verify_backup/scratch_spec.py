@@ -33,7 +33,8 @@ COPIED_FIELDS = (
 )
 """Spec fields copied from the source cluster, because the servers need them to start or to load the backup.
 
-The source's certificate does not name the scratch pods, and its pod labels could attract the source's clients.
+The TLS settings are not copied, because the source's certificate is not valid for the scratch pods. Pod labels are not
+copied either, because they could route the source's clients to the scratch cluster.
 """
 
 
@@ -41,10 +42,10 @@ def scratch_fields(source: SourceSpec, name: str) -> dict[str, Any]:
     """Return the fields that the scratch cluster `name` takes from its source."""
     spec = spec_for(source, name)[0]
     fields = {field: spec[field] for field in COPIED_FIELDS if spec.get(field)}
-    if "metrics" in fields:  # A ServiceMonitor would raise alerts about a temporary cluster.
+    if "metrics" in fields:  # Disable the ServiceMonitor, which would raise alerts about a temporary cluster.
         fields["metrics"]["monitor"] = False
     if keyring := fields.get("keyring"):
-        # Loading a dump creates new encryption keys, which must not be written to the source cluster's keyring.
+        # Loading a dump creates encryption keys. Use a separate keyring to keep them out of the source's keyring.
         kind = "encryptedFile" if keyring.get("encryptedFile") else "file"
         own = {"fileName": "mysql_keyring", "readOnly": False, "storage": {"emptyDir": {}}}
         fields["keyring"] = {kind: {**keyring.get(kind, {}), **own}}
@@ -57,10 +58,10 @@ def stored_spec(manifest: Manifest) -> str:
 
 
 def source_from_backup(kube: Kube, stored: str, backup: str, *, authenticated: bool) -> SourceSpec | None:
-    """Return the usable part of the stored spec of a cluster that no longer exists, or None if there is none.
+    """Return the usable part of the spec stored in a backup, or None. Call this if the source cluster was deleted.
 
-    Schedules and webhooks start verifications, so a spec that anyone with access to the bucket could have written must
-    not choose images, accounts or Secrets.
+    Anyone with write access to the bucket can modify an unauthenticated spec, and verifications run unattended. Such a
+    spec is therefore not allowed to choose images, accounts or Secrets.
     """
     if not stored:
         return None
@@ -69,7 +70,7 @@ def source_from_backup(kube: Kube, stored: str, backup: str, *, authenticated: b
     except BadParameters:
         log("warning-given", message=f"The InnoDBCluster spec in {backup} is damaged, so like=backup will fail.")
         return None
-    source.spec.pop("version", None)  # The backup records the version of the server that it was read from.
+    source.spec.pop("version", None)  # Use the server version recorded in the backup instead.
     if not authenticated:
         reason = "the backup is not encrypted"
     elif missing := missing_objects(kube, scratch_fields(source, source.name)):

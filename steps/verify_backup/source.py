@@ -21,7 +21,7 @@ from steps.verify_backup.inventory import Inventory, ObjectName, TableVersion, r
 CATCH_UP_SECONDS = 300
 """Timeout for the chosen server to apply the transactions that are already in the binlog archive."""
 LOCK_TIMEOUT_SECONDS = 300
-"""How long to wait for running DDL before a snapshot."""
+"""Seconds to wait for running DDL to finish before taking a snapshot."""
 
 
 @dataclass(frozen=True)
@@ -43,7 +43,7 @@ class SourceSnapshot:
 
 
 def choose_server(cluster: str, addresses: Mapping[str, str], credentials: Credentials, wanted: str) -> Member:
-    """Return the server that `wanted` names. The default is the least lagging secondary, or the only server.
+    """Return the server selected by `wanted`. The default is the secondary with the least lag, or the only server.
 
     Raises:
         StepError: That server is not ONLINE.
@@ -65,7 +65,9 @@ def choose_server(cluster: str, addresses: Mapping[str, str], credentials: Crede
 
 
 def wait_until_applied(server: Member, credentials: Credentials, group: str, archived: GtidSet) -> None:
-    """Wait until a server has applied all archived transactions, because a replay cannot be rewound.
+    """Wait until a server has applied all archived transactions.
+
+    A replay cannot be rewound, so the server's snapshot must not be older than the archive.
 
     Raises:
         StepError: The server is not in `group`, or does not catch up in time.

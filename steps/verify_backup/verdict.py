@@ -61,9 +61,9 @@ class Result:
         sentence: A one-sentence summary.
         problems: The reasons for a verdict other than PASS, as sentences.
         notes: Checks that passed, and remarks that do not affect the verdict.
-        sound: Whether the files are intact, the backup restores and the data matches. Budgets, user-defined queries
-            and the binlog archive do not count. None if unknown.
-        rto_seconds: Time from the request for a cluster to usable data. None if the data never became usable.
+        sound: Whether the files are intact, the backup restores and the data matches. RTO and age limits, user-defined
+            queries and the binlog archive are ignored. None if unknown.
+        rto_seconds: Time from requesting the scratch cluster until its data was usable, or None if it never was.
     """
 
     order: VerificationRequest
@@ -87,7 +87,7 @@ class Result:
 
     @property
     def rpo_seconds(self) -> float | None:
-        """Seconds of writes that a recovery would lose. Without a verified archive, this is the backup's age."""
+        """Seconds of writes that a recovery would lose. Without a verified binlog archive, this is the backup's age."""
         if self.replay and self.replay.rpo_seconds is not None:
             return self.replay.rpo_seconds
         return self.order.age_seconds if self.order.moment else None
@@ -191,7 +191,7 @@ def _wrong_answers(checks: DataResult | None) -> list[str]:
     wrong = []
     for answer in checks.answers:
         if answer.bad:
-            # For a list of rows, the message already includes the expected value.
+            # Do not append the expected value for a list of rows, because the message already includes it.
             expected = (
                 ""
                 if isinstance(answer.expect, list) and answer.expect
