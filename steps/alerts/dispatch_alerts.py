@@ -80,14 +80,15 @@ def dispatch_alerts(namespace: str, workflow: str, alerts: str, omitted: int = 0
 
 
 def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> bool:
-    """Dispatch the alerts of other runs that are waiting for the mutex, and delete those runs.
+    """Dispatch the alerts of the other runs that are waiting for the mutex, then delete those runs.
 
-    Return whether there were any such runs.
+    Return whether any run was taken over.
     """
     alerts, runs = list[Alert](), list[Object]()
     for run in kube.all("workflows", f"{TEMPLATE_LABEL}={NAME}"):
         if name_of(run) != workflow and has_not_started(run) and not run["metadata"].get("deletionTimestamp"):
-            with suppress(BadParameters):  # A malformed run is left to fail with its own message.
+            # Skip a run with malformed alerts, so that it starts later and reports the error itself.
+            with suppress(BadParameters):
                 alerts += parse_alerts(arguments_of(run).get("alerts", "?"))
                 runs.append(run)
     if not runs:

@@ -27,12 +27,12 @@ CHANGES = {
     "evicted": "Pod {pod} was evicted",
     "node-lost": "Kubernetes lost contact with the node of pod {pod}",
 }
-"""The pod changes that sensors/failure.lua recognizes. Each text begins the `reason` of the incident report."""
+"""The pod changes that sensors/failure.lua detects, each with the opening words of the incident report's `reason`."""
 
 TOGETHER = timedelta(seconds=60)
-"""A server that fails within this time after an incident report was started counts as part of the same incident."""
+"""Time after the start of an incident report during which further server failures belong to the same incident."""
 STABLE = timedelta(seconds=60)
-"""Time for which a server must be ready to count as recovered. Its next failure is then a new incident."""
+"""How long a server must stay ready to be considered recovered. A failure after that is a new incident."""
 
 TIMESTAMP = Text("a timestamp", "0-9TZ:.+-", 40, example="2026-12-18T10:00:00Z")
 
@@ -45,7 +45,7 @@ class DispatchFailureOutputs:
 
 @dataclass(frozen=True)
 class Failure:
-    """A change of a server's pod.
+    """A change in a server pod's state that may indicate a failure.
 
     Attributes:
         change: A key of `CHANGES`.
@@ -107,6 +107,6 @@ def _why_skipped(kube: Kube, cluster: Object, failure: Failure) -> str:
     run = own_runs.lock_holder(cluster, runs, at)
     run = run or own_runs.active_run(runs, name_of(cluster), own_runs.RESTARTING_STEPS, at, at)
     if not run and failure.change == "evicted":
-        # A drain drill locks only its own cluster, but evicts every pod on the node.
+        # Also check the drain drills of other clusters, because a drain evicts every pod on the node.
         run = own_runs.active_run(runs, None, {own_runs.DRAIN}, at, at)
     return f"the run {run} was changing the cluster" if run else ""

@@ -25,7 +25,7 @@ from steps.schedules.start_for_clusters import CLUSTER_LABEL, TEMPLATE_LABEL, TR
 REPORT = "incident-report"
 INCIDENTS = "tiphys-incidents"
 MAX_RECORDS = 2000
-"""Maximum number of keys in the ConfigMap. Each takes about 200 bytes."""
+"""Maximum number of incident records in the ConfigMap. A record takes about 200 bytes."""
 
 QUIET = timedelta(minutes=30)
 """Default time after an incident during which new events count as the same incident.
@@ -52,7 +52,7 @@ class Incident:
 
     @classmethod
     def parse(cls, text: str | None) -> Incident:
-        """Parse a record. A missing or malformed record counts as no incident."""
+        """Parse a stored incident record. Return an empty `Incident` if the record is missing or malformed."""
         try:
             values = json.loads(text or "")
             started, latest = (datetime.fromisoformat(values[key]).astimezone(UTC) for key in ("started", "latest"))
@@ -82,7 +82,10 @@ class Request:
 
     @property
     def key(self) -> str:
-        """Key in the ConfigMap tiphys-incidents. All reports about a cluster share one key, whatever their trigger."""
+        """The key of this request's record in the ConfigMap tiphys-incidents.
+
+        All incident reports for a cluster use the same key, regardless of what triggered them.
+        """
         if self.runbook == REPORT:
             return name_of(self.cluster)
         return f"{name_of(self.cluster)}_{self.runbook}_{_digest(sorted(self.parameters.items()))}"

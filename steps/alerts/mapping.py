@@ -50,7 +50,10 @@ class AlertSettings:
 
 
 def parse_settings(data: Mapping[str, str], rules: Rules) -> AlertSettings:
-    """Parse the ConfigMap's data. An invalid entry is left out, so that its alert starts an incident report."""
+    """Parse the data of the ConfigMap tiphys-alerts.
+
+    Invalid entries are skipped. Their alerts get the default action, which is to start an incident report.
+    """
     settings = AlertSettings()
     for key in sorted(set(data) - {"runbooks", "quiet-period"}):
         settings.reject(None, f"it has the key {key!r:.60}, expected runbooks or quiet-period")

@@ -1,4 +1,4 @@
-"""Lets the hourly check notice a failover that no EventSource reported.
+"""Detects failovers that no EventSource reported, as part of the hourly health check.
 
 Each check records the primary in an annotation of the InnoDBCluster. A run that locks the cluster removes the
 annotation, so a planned change is not reported, even if that run has since been deleted.
@@ -57,7 +57,7 @@ def _report_change(kube: Kube, cluster: Object, primary: str) -> str:
         previous, at, uid, report = str(seen["pod"]), parse_time(seen["at"]), seen["uid"], seen["report"]
     except (KeyError, TypeError, ValueError):
         return ""
-    # The UID differs if the annotation was copied from another cluster.
+    # Ignore an annotation with another cluster's UID. It was copied from that cluster.
     if previous == primary or at is None or uid != cluster["metadata"]["uid"]:
         return ""
     name, now = cluster["metadata"]["name"], datetime.now(UTC)

@@ -19,10 +19,10 @@ RESTARTING_STEPS = frozenset(
         *("rebuild-member", "deploy-cluster", "create-copy", "restore"),
     }
 )
-"""Steps that stop servers.
+"""Names of the steps that stop servers.
 
-The cluster lock is not enough to detect them. Some take no lock, and the others may have released it by the time an
-event is handled.
+The cluster lock does not always show that such a step ran. Some of these steps take no lock, and the rest may have
+released the lock by the time an event is handled.
 """
 
 ELECTING_STEPS = RESTARTING_STEPS | {"switch-primary", "set-topology", "topology-undo"}
@@ -38,9 +38,9 @@ def arguments_of(run: Object) -> dict[str, str]:
 
 
 def lock_holder(cluster: Object, runs: Sequence[Object], at: datetime) -> str:
-    """Return the name of the run that has held the cluster's lock since before `at`.
+    """Return the name of the run that acquired the cluster lock before `at` and still holds it, or an empty string.
 
-    Return an empty string if there is no such run, or if the run is a switch-primary, which stops no server.
+    A switch-primary run is ignored, because it does not stop any server.
     """
     lock = cluster_lock.read_annotation(cluster)
     if lock is None or lock.fault == "switch-primary":
@@ -55,9 +55,9 @@ def lock_holder(cluster: Object, runs: Sequence[Object], at: datetime) -> str:
 def active_run(
     runs: Sequence[Object], cluster: str | None, steps: Collection[str], start: datetime, end: datetime
 ) -> str:
-    """Return a run in which one of `steps` was running at some time from `start` to `end`, or an empty string.
+    """Return the name of a run that executed one of `steps` between `start` and `end`, or an empty string.
 
-    Dry runs do not count, and neither does the time that a run spends waiting for a mutex or an approval.
+    Dry runs are ignored, as is any time that a run spent waiting for a mutex or an approval.
 
     Args:
         cluster: Name of the run's cluster, or None for any cluster.
@@ -73,7 +73,7 @@ def active_run(
             started, finished = (parse_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
             if finished is None and is_over(run):
                 finished = parse_time(run["status"].get("finishedAt") or "") or started
-            # `finished` needs no margin, because a step that stops a server waits until the server is back.
+            # Add no margin to `finished`, because a step that stops a server ends only after the server is back.
             if started and started - MARGIN <= end and (finished is None or start < finished):
                 return name_of(run)
     return ""

@@ -61,7 +61,10 @@ def parse_time(text: str) -> datetime | None:
 
 
 def describe(alerts: Sequence[Alert]) -> str:
-    """Return a sentence that names up to three of the alerts, without text that Argo or Kubernetes would expand."""
+    """Summarize the alerts in one sentence that lists up to three alert names.
+
+    The sentence contains nothing that Argo or Kubernetes would expand as a variable.
+    """
     names = list(dict.fromkeys(_plain(alert.name) or "without a name" for alert in alerts))
     total = sum(alert.count for alert in alerts)
     if total == 1:

@@ -10,14 +10,14 @@ from steps.kube.pods import name_of
 from steps.mysql.innodbcluster import SCRATCH_LABEL
 
 INCIDENTS_LABEL = "tiphys.dev/incidents"
-"""If this label of an InnoDBCluster is "on", a failed server or an unexpected new primary starts a report."""
+"""InnoDBCluster label that, if set to "on", enables incident reports for server failures and unexpected failovers."""
 
 
 def cluster_of(clusters: Iterable[Object], pod: str, statefulset: str = "") -> Object | None:
-    """Return the InnoDBCluster that owns a pod, or else the one that owns a StatefulSet, or None.
+    """Return the InnoDBCluster that owns the given pod or StatefulSet, or None.
 
-    The pod db-1 belongs to the cluster db, and the pod db-1-0 to the cluster db-1. An alert about a StatefulSet can
-    have the exporter's pod in its `pod` label, so the StatefulSet is also tried if `pod` is set.
+    Clusters are matched by name: pod db-1 belongs to cluster db, and pod db-1-0 to cluster db-1. If the pod matches no
+    cluster, the StatefulSet is tried, because the `pod` label of a StatefulSet alert may refer to the exporter's pod.
     """
     by_name = {name_of(cluster): cluster for cluster in clusters}
     by_statefulset = {
@@ -33,7 +33,7 @@ def cluster_of(clusters: Iterable[Object], pod: str, statefulset: str = "") -> O
 
 
 def why_excluded(cluster: Object) -> str:
-    """Return the reason why no event may start a run for a cluster, or an empty string."""
+    """Return why a cluster is excluded from event-triggered runs, or an empty string if it is not excluded."""
     if cluster["metadata"].get("deletionTimestamp"):
         return "the cluster is being deleted"
     if SCRATCH_LABEL in (cluster["metadata"].get("labels") or {}):

@@ -16,7 +16,7 @@ from steps.log import log
 from steps.workload.attempts import Attempt
 
 WRITE_BUDGET_FACTOR, MIN_WRITE_LIMIT_SECONDS = 4.0, 120.0
-"""The default abort limit for write downtime is the budget times the factor, with a lower bound in seconds."""
+"""The default abort limit for write downtime is four times the downtime budget, but at least 120 seconds."""
 KILL_SWITCH_INTERVAL = 1.0
 """Seconds between reads of the kill switch."""
 
@@ -36,7 +36,7 @@ class KillSwitch(threading.Thread):
             try:
                 value = read_kill_switch(self._kube)
             except Exception as error:
-                # Catch all exceptions, because the kill switch has no effect without this thread.
+                # Catch all exceptions, because the drill would no longer react to the kill switch if this thread died.
                 if not isinstance(error, StepError):
                     log("kill-switch-read-failed", error=f"{type(error).__name__}: {error}")
                 continue

@@ -16,10 +16,10 @@ Measured on MySQL 9.7.4 with a killed primary, the expulsion took 1.0 s with a t
 with 5.
 """
 POLL_SECONDS = 15.0
-"""Interval at which XCom's suspicions thread checks suspected members. This is not configurable.
+"""Interval at which XCom checks whether to expel suspected members. This is not configurable.
 
-The first check runs as soon as a member is suspected. The times measured for `MIN_EXPEL_SECONDS` correspond to the
-first and the second check.
+The first check runs as soon as a member is suspected. This explains why the measured expulsions took either about 1 s
+or about 16 s (see `MIN_EXPEL_SECONDS`).
 """
 ROUTER_TTL_SECONDS = 0.5
 SWITCHOVER_SECONDS = 0.6
@@ -82,9 +82,9 @@ def advise(
 def _setting(cluster: str, setting: str) -> str:
     """Return the command that applies a setting to all current and future members.
 
-    The setting also persists under Oracle's operator. Its MySQL Shell copies the group's expel timeout and consistency
-    to a joining member (`query_group_wide_option_values`, 9.1.0) and does not change the other settings recommended
-    here.
+    Oracle's operator does not revert the recommended settings. When it adds a member, MySQL Shell copies the group's
+    expel timeout and consistency level to that member (`query_group_wide_option_values`, 9.1.0) and leaves the other
+    recommended settings unchanged.
     """
     return f"tiphys submit set-config -p cluster={cluster} -p settings={setting}"
 

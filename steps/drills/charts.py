@@ -28,7 +28,7 @@ STATES = {
 
 
 def charts(result: Result, width: float) -> str:
-    """Return an SVG of `width` units that shows writes, reads and member states against seconds since the fault."""
+    """Return an SVG chart, `width` units wide, of writes, reads and member states over the time since the fault."""
     m = result.measurement
     fault_at = m.injected_at or 0.0
     first = max(0.0, m.steady_from, fault_at - 5.0)

@@ -54,7 +54,7 @@ class DrillFacts:
 
 
 def is_switched_off(drills: str | None) -> bool:
-    """Return whether the kill switch disables drills, which it does if it is set to any value other than "on"."""
+    """Return whether drills are disabled, which is the case if the kill switch is set to anything other than "on"."""
     return drills is not None and drills.strip().lower() != "on"
 
 

@@ -48,7 +48,8 @@ class Injection:
     def _inject(self, target: Target) -> None:
         try:
             self._measurement.injector_evidence = self._fault.inject(self._context, target) or ""
-        except Exception as error:  # Keep measuring. The evidence will show whether the fault took effect.
+        except Exception as error:
+            # Record the injection error but keep measuring, because the fault may have taken effect anyway.
             self._measurement.injection_error = f"{type(error).__name__}: {error}"
         self._measurement.injected_until = self._clock()
 
@@ -68,7 +69,7 @@ class Injection:
             or now - injected_until < self._hold_seconds
         ):
             return self._measurement.released_at is None
-        # Retry until it succeeds, so that one failed API request does not leave the fault active for the whole drill.
+        # Retry stopping the fault, so that one failed API request does not leave it active for the rest of the drill.
         if release is None or (not release.is_alive() and now - self._release_began >= STOP_RETRY_SECONDS):
             self._release, self._release_began = threading.Thread(target=self._stop, name="release", daemon=True), now
             self._release.start()
@@ -99,7 +100,7 @@ class Injection:
             threading.Event().wait(1.0 if attempt < TRIES else 0.0)
 
     def _stop(self) -> None:
-        """Stop a fault that has a duration. If this fails, the exit handler and reap retry later."""
+        """Stop a timed fault. If this fails, the exit handler and `reap` retry later."""
         measurement = self._measurement
         if not self._fault.has_duration or measurement.released_at is not None:
             return
@@ -113,7 +114,10 @@ class Injection:
         log("fault-stopped", after_seconds=round(measurement.released_at - (measurement.injected_at or 0.0), 3))
 
     def _verify_stopped(self, *, undo: bool) -> str:
-        """Roll back if `undo` is true. Return why the fault may still be active, or an empty string if it has ended."""
+        """Verify that the fault has ended, after rolling back its changes if `undo` is true.
+
+        Return why the fault may still be active, or an empty string if it has ended.
+        """
         measurement, target = self._measurement, self._measurement.target
         if self.under_way:
             return f"the injection did not finish within {INJECTION_END_TIMEOUT:.0f} s"

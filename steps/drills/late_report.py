@@ -78,5 +78,5 @@ def late_report(bucket: Bucket, source: str, folder: Path) -> LateReportOutputs:
 
 
 def read_verdict(report: bytes) -> str:
-    """Return the verdict in a ``report.json``. The exit handler must publish it again as a global output."""
+    """Return the verdict from a ``report.json``, so that the exit handler can publish it as a global output."""
     return str(json.loads(report).get("verdict") or "")

@@ -35,7 +35,7 @@ STORED_NAMES = {
     "other_targets": "also",
     "preferred_primary": "heir",
 }
-"""Keys in the file for fields that were renamed. The old keys are kept so that every release can read the file."""
+"""The JSON key of each renamed field. The file keeps the original keys so that every release can read it."""
 _FIELDS = {stored: name for name, stored in STORED_NAMES.items()}
 
 

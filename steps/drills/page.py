@@ -64,7 +64,7 @@ def context(result: Result) -> dict[str, Any]:
         "unseen": [event for event in result.timeline.moments if event.at is None],
         "advice": result.advice,
         "gain": lambda value: f"about {seconds(value)}" if value else "",
-        # Safe to mark as markup, because `Drawing` escapes all text.
+        # The SVG needs no further escaping, because `Drawing` escapes all text.
         "wide": Markup(charts(result, WIDE)),
         "narrow": Markup(charts(result, NARROW)),
         "states": [(key, name) for key, name in STATES.items() if key in states],

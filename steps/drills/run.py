@@ -135,7 +135,7 @@ class Drill:
         )
         self._heartbeat = Heartbeat(self._clock)
         self._switch = KillSwitch(context.kube)
-        # With the default switch interval of 5 ms, the client and sampler threads would delay each other.
+        # Shorten Python's thread switch interval. At the default 5 ms, the clients and samplers delay each other.
         sys.setswitchinterval(0.001)
         self._heartbeat.start()
         self._switch.start()
@@ -303,7 +303,7 @@ class Drill:
 
     def _end(self, end: str, reason: str) -> None:
         if end == "aborted" and self._measurement.proof is None:
-            # The drill was aborted between two proof checks, so the latest samples may contain the proof.
+            # Look for proof of the fault once more, because samples may have arrived since the last check.
             self._measurement.proof = self._fault.proof(self._measurement.target, self._evidence())
         log("observation-ended", end=end, reason=reason)
         self._measurement.end, self._measurement.end_reason = end, reason

@@ -73,7 +73,8 @@ class MemberSampler(threading.Thread):
                 uptime = float(query(self._connection, UPTIME_SQL)[0][0])
                 self._server_started = self._clock() - uptime
             view = query_view(self._connection)
-        except Exception as error:  # A truncated response can raise exceptions other than the driver's.
+        except Exception as error:
+            # Catch all exceptions, because a truncated response does not always raise a MySQL driver error.
             self._drop()
             return MemberSample(self._pod, start, self._clock(), None, f"{getattr(error, 'errno', 0)}: {error}"[:160])
         return MemberSample(self._pod, start, self._clock(), view, "", self._server_started)
@@ -88,7 +89,8 @@ def serves(address: str, credentials: Credentials) -> bool:
     """Return whether the Router at `address` accepts a client connection."""
     try:
         close(connect(address, ROUTER_RW_PORT, credentials, timeout=1.0, read_timeout=1.0))
-    except Exception:  # A truncated response can raise exceptions other than the driver's.
+    except Exception:
+        # Catch all exceptions, because a truncated response does not always raise a MySQL driver error.
         return False
     return True
 
@@ -131,7 +133,10 @@ class PodSampler(threading.Thread):
         self.routers = self._record_changes(self.routers, routers)
 
     def _check_router(self, router: PodSample) -> PodSample:
-        """Mark a new Router as not ready until it accepts a connection. Routers in the first sample are not probed."""
+        """Report a newly started Router as not ready until it accepts a client connection.
+
+        Routers that were already ready in the first sample are not probed.
+        """
         incarnation = (router.uid, router.container)
         if not router.ready or incarnation in self._serving:
             return router
@@ -200,5 +205,5 @@ class GroupSampler:
         for member in self._members:
             member.stop()
         for thread in (self.pods, *self._members):
-            if thread.ident is not None:  # No thread was started if the first read of the pods failed.
+            if thread.ident is not None:  # The threads were never started if the initial pod listing failed.
                 thread.join(5.0)

@@ -42,7 +42,7 @@ def primary_of(topology: Topology) -> Member:
 
 
 def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Target:
-    """Return the fault's target, usually the primary, with placeholder times until `as_last_seen` is called."""
+    """Return the fault's target, which is usually the primary. Its times are placeholders that `as_last_seen` sets."""
     primary = primary_of(topology)
     member = fault.target_member(topology) or primary
     pod = context.kube.get("pods", member.pod)
@@ -136,6 +136,6 @@ def read_versions(context: FaultContext, primary: Member) -> dict[str, str]:
             rows = query(connection, "SELECT DISTINCT version FROM mysql_innodb_cluster_metadata.v2_routers")
             if routers := ", ".join(sorted(str(row[0]) for row in rows if row[0])):
                 versions["Router"] = routers
-    except Exception:  # A missing version must not fail the drill.
+    except Exception:  # The versions are only informational, so a failed query must not fail the drill.
         return versions
     return versions

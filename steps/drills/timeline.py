@@ -19,7 +19,7 @@ UNSEEN_SECONDS = 1.0
 """Time without a majority view after which a member's state is shown as unknown."""
 
 NEVER_LOST = "all members stayed ONLINE"
-"""Note shown on the timeline's `whole` event if the group never lost redundancy."""
+"""Note shown on the timeline's "Full redundancy" event if no member ever left the ONLINE state."""
 
 
 @dataclass(frozen=True)
@@ -126,7 +126,8 @@ def timeline(
     injected = evidence.injected_at
     snapshots = [snapshot for snapshot in evidence.snapshots if snapshot.at > injected and snapshot.topology.members]
     unreachable_at, left_at = None, None
-    if not target.outage:  # Without quorum, there is no majority to report or expel the member.
+    # Skip the UNREACHABLE and expulsion events in an outage, because there is no majority to report them.
+    if not target.outage:
         unreachable_at = _first_in_state(snapshots, target.server, {"UNREACHABLE"})
         left_at = _first_in_state(snapshots, target.server, {"ABSENT", "OFFLINE", "ERROR"})
     election = new_primary(target, evidence)
@@ -136,15 +137,15 @@ def timeline(
     routed_at, first_write = _client_event_times(
         attempts, quorum_proof.at if quorum_proof else injected, target, elected_primary.id if elected_primary else ""
     )
-    # Clients may detect an election before the samples show it.
-    # After an outage, only a write counts, because the Router may route to an old primary without quorum.
+    # Use the earliest evidence of the election, which may come from the clients rather than the samples.
+    # After an outage, a new connection is not evidence, because the Router may route to a primary without quorum.
     proven = [time for time in (elected_at, None if target.outage else routed_at, first_write) if time is not None]
     elected_at = min(proven) if elected_at is not None else None
     if target.outage and routed_at is not None and (elected_at is None or routed_at < elected_at):
         routed_at = None
     routed_at = min(time for time in (routed_at, first_write) if time is not None) if routed_at or first_write else None
     redundancy_note = "every member is ONLINE in the majority's view"
-    # Draining a Router's node may have removed a member other than the target.
+    # Check all members, not only the target, because draining a Router's node can also evict a server.
     first_missing_at = next(
         (snapshot.at for snapshot in snapshots if snapshot.topology.online < snapshot.topology.expected), None
     )
@@ -154,7 +155,7 @@ def timeline(
     if snapshots and all(snapshot.topology.online == snapshot.topology.expected for snapshot in snapshots):
         redundant_at, redundancy_note = None, NEVER_LOST
     router_sample = router_recovered(target, evidence)
-    # The fault took effect no later than its consequences, even if the samples show it later.
+    # If a consequence of the fault was observed before the fault itself, use the earlier time.
     causes = [time for time in (proof.at if proof else None, unreachable_at, left_at, elected_at) if time is not None]
     landed = min(causes) if proof else None
     left_title = "Expelled from the group" if unreachable_at is not None else "Left the group"
@@ -241,8 +242,8 @@ def _client_event_times(
                 continue
             if attempt.connected is not None and attempt.connected > injected:
                 routed.append(attempt.connected)
-            # In an outage, blocked writes are acknowledged in a burst once quorum is forced.
-            # New writes may be rejected for much longer, so count only writes that started after the fault.
+            # In an outage, count only the writes that started after the fault.
+            # Forcing quorum releases the writes that were blocked, but the group may reject new ones for much longer.
             if attempt.served and (attempt.start > injected or not target.outage):
                 written.append(attempt.end)
     return min(routed, default=None), min(written, default=None)

@@ -128,8 +128,8 @@ def _gaps(measurement: Measurement, writes: Downtime, verification: Verification
         reasons.append("No client attempted a write.")
     if verification is None:
         reasons.append("The writes were not verified.")
-    # No acknowledgements are recorded during a stall, so a stall can only make an outage look longer.
-    # A stall therefore matters only if the budget would otherwise have been met.
+    # A stall of the measuring process can make an outage look longer than it was, but never shorter.
+    # Report a stall only if subtracting it would bring the downtime within the budget.
     if writes.worst is not None and writes.longest > budget:
         stalled = sum(stall.overlap(writes.worst.start, writes.worst.end) for stall in measurement.stalls)
         if writes.longest - stalled <= budget:
@@ -175,7 +175,7 @@ def _sentence(outcome: Outcome, measurement: Measurement, writes: Downtime, lost
     else:
         loss_text = f"{count(lost, 'acknowledged write')} {'was' if lost < 2 else 'were'} lost"
     downtime_text = stopped(writes)
-    # The text for an ongoing outage already contains "and", so join it with a semicolon.
+    # Join the clauses with a semicolon if the outage is ongoing, because that text already contains "and".
     summary = f"{downtime_text}; {loss_text}" if writes.open or lost is None else f"{downtime_text} and {loss_text}"
     match outcome:
         case Outcome.INVALID if measurement.still_acting:

@@ -98,7 +98,7 @@ class Proof:
 
 
 def first_effect(target: Target, evidence: Evidence) -> float | None:
-    """Return when the target first stopped responding or the old primary first lost its role, whichever is earlier."""
+    """Return the earliest time at which the target stopped responding or the old primary was demoted."""
     demotions = (
         snapshot.at
         for snapshot in evidence.snapshots

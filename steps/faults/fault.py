@@ -16,7 +16,7 @@ from steps.mysql.topology import Member, Topology
 
 @dataclass(frozen=True)
 class FaultContext:
-    """The target cluster of a fault and the details needed to access it. It holds no drill state.
+    """The cluster into which a fault is injected, and the API client and credentials for accessing it.
 
     Attributes:
         run: Name of the drill's workflow.

@@ -23,7 +23,8 @@ STOPPED = "T"
 GONE = "gone"
 """Output of the shell scripts if the process has exited."""
 
-# The process name may contain spaces, so fields are counted after it. The state is field 1, the start time field 20.
+# Strip the process name from /proc/PID/stat first, because it may contain spaces.
+# After the process name, the first field is the state and the 20th is the start time.
 _READ_STAT = 'look() { read -r line < "/proc/$1/stat" || return 1; set -- ${line##*) }; state=$1 started=${20}; }\n'
 _IDENTIFY = _READ_STAT + 'pid=$(cat %s) && look "$pid" && echo "$pid $started"'
 _SIGNAL = (
@@ -93,11 +94,11 @@ class Freeze(Fault):
         return f"process {target.process.pid} (mysqld) of {target.pod} is in state {STOPPED} (stopped)"
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Require that the process is stopped and that the server no longer responds."""
+        """Return proof of the fault once the process is stopped and the server no longer responds."""
         unresponsive_at = unresponsive_since(target, evidence)
         if not evidence.injector_evidence or unresponsive_at is None:
             return None
-        # The process was already suspended when its state was read. The sampler may time out a second later.
+        # The fault starts at the earlier time, because the sampler may time out a second after mysqld was suspended.
         first, last = sorted((unresponsive_at, evidence.injector_evidence_at))
         return Proof(first, last, f"{evidence.injector_evidence} and no longer responds")
 
@@ -127,7 +128,7 @@ class Freeze(Fault):
             process = ServerProcess(int(previous_state["process"]["pid"]), int(previous_state["process"]["started"]))
             pod, uid, container = (str(previous_state[key]) for key in ("primary", "uid", "container"))
         except (KeyError, TypeError, ValueError):
-            return []  # The lock belongs to a different fault.
+            return []  # The lock records no process, so it belongs to a different fault.
         return _resume(context, pod, uid, container, process)
 
 

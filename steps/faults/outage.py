@@ -51,7 +51,7 @@ class Outage(Fault):
         )
 
     def detection_timeout(self, target: Target) -> float:
-        """Allow time for all processes to exit and for the group to detect the failures."""
+        """Return a timeout that is long enough for all processes to exit and for the group to detect the failures."""
         return 60.0
 
     def inject(self, context: FaultContext, target: Target) -> str | None:
@@ -79,7 +79,7 @@ class Outage(Fault):
         return f"{len(outcomes)} servers were killed within {max(kill_times) - min(kill_times):.2f} s"
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Require that every killed process has exited and that the group lost quorum."""
+        """Return proof of the fault once every killed process has exited and the group has lost quorum."""
         return outage_proof(target, evidence)
 
 
@@ -110,7 +110,7 @@ class QuorumLoss(Outage):
         ]
 
     def killed_members(self, topology: Topology) -> Sequence[Member]:
-        """Return the smallest majority of members to kill. Secondaries are chosen in order of pod name."""
+        """Return the members to kill, which form the smallest possible majority. Secondaries are chosen by pod name."""
         assert topology.primary is not None
         secondaries = sorted(topology.secondaries, key=lambda member: member.pod)
         killed = topology.expected - topology.expected // 2

@@ -93,7 +93,7 @@ class Partition(Fault):
         manifest = policy(context, target.pod)
         try:
             context.kube.create("networkpolicies", manifest)
-        except Conflict:  # An earlier attempt of this drill created the policy.
+        except Conflict:  # Reuse the policy that an earlier attempt of this drill created.
             context.kube.get("networkpolicies", manifest["metadata"]["name"])
         for _ in poll(ENFORCEMENT_TIMEOUT, interval=0.1):
             if self._interrupted.is_set():
@@ -110,13 +110,13 @@ class Partition(Fault):
         self._interrupted.set()
 
     def detection_timeout(self, target: Target) -> float:
-        """Allow time for the group to detect the unreachable member, which normally takes five seconds."""
+        """Return how long to wait for the group to detect the unreachable member, which normally takes five seconds."""
         return 30.0
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Require that the server does not respond and that the majority no longer reports it as ONLINE.
+        """Return proof of the partition once the server is unresponsive and the majority no longer sees it as ONLINE.
 
-        The pod and the process must be unchanged, because a restart would have the same symptoms.
+        There is no proof if the pod or the process was replaced, because a restart causes the same symptoms.
         """
         unresponsive_at, left_at = unresponsive_since(target, evidence), left_group_at(target, evidence)
         if not evidence.injector_evidence or unresponsive_at is None or left_at is None:
@@ -174,7 +174,7 @@ def policy(context: FaultContext, pod: str) -> Object:
         if owner := owner_of(context.kube, context.run):
             metadata["ownerReferences"] = [owner]
     except (Forbidden, NotFound):
-        pass  # The owner reference is only a fallback, because undo and reap normally delete the policy.
+        pass  # The owner reference is optional, because the undo step or `reap` normally deletes the policy.
     selector = {"matchLabels": {POD_LABEL: pod}}
     return {
         "apiVersion": "networking.k8s.io/v1",
@@ -234,7 +234,7 @@ def is_reachable(address: str, *, refused: bool = False) -> bool:
 
 
 def state_at(target: Target, evidence: Evidence, at: float) -> str:
-    """Return the target's first state other than ONLINE in the majority's view, at or after the time `at`."""
+    """Return the first non-ONLINE state that the majority reported for the target at or after the time `at`."""
     for snapshot in evidence.snapshots:
         if snapshot.at >= at and snapshot.topology.members:
             states = [member.state for member in snapshot.topology.members if member.id == target.server]

@@ -44,7 +44,7 @@ class Switchover(Fault):
         assert topology.primary is not None
         weights = election_weights(topology, context.credentials)
         chosen = choose_primary(topology.secondaries, weights, applier_queues(topology.primary, context.credentials))
-        assert chosen is not None  # group_preconditions requires an ONLINE secondary.
+        assert chosen is not None  # `group_preconditions` has checked that there is an ONLINE secondary.
         return chosen.id
 
     def inject(self, context: FaultContext, target: Target) -> None:
@@ -120,11 +120,11 @@ class RestartContainer(Fault):
         return float(target.grace_seconds)
 
     def detection_timeout(self, target: Target) -> float:
-        """Return the grace period plus a margin."""
+        """Return how long to wait for proof of the restart: the pod's grace period plus a margin."""
         return self.termination_seconds(target) + 30.0
 
     def inject(self, context: FaultContext, target: Target) -> None:
-        """Send SIGTERM. mysqld has a handler for it, so the signal is delivered even if mysqld is process 1."""
+        """Send SIGTERM to mysqld. This works even if mysqld is PID 1, because mysqld has a handler for the signal."""
         signal_server(context, target, 'kill -15 "$pid"')
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
@@ -133,7 +133,7 @@ class RestartContainer(Fault):
 
 
 def _require_group_exit(target: Target, evidence: Evidence, replacement: Proof | None) -> Proof | None:
-    """Return the proof only if the member also left the group. A new pod or process alone is not a failover."""
+    """Return proof of the fault if the pod or process was replaced and the member also left the group, or None."""
     left_at = left_group_at(target, evidence)
     if replacement is None or left_at is None:
         return None

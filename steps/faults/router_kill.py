@@ -8,7 +8,7 @@ from steps.faults.fault import Fault, FaultContext
 from steps.faults.samples import ROUTER_CONTAINER, PodSample, pod_sample
 from steps.mysql.topology import Topology
 
-# The local platform sets TIPHYS_MAIN_PID, because its /proc also lists the processes of other containers.
+# On the local platform, TIPHYS_MAIN_PID identifies the Router, because /proc lists other containers' processes too.
 # On Kubernetes, the script finds the Router by name, because it may be PID 1 or a child of an entrypoint script.
 _SCRIPT = """pid=$TIPHYS_MAIN_PID
 if [ -z "$pid" ]; then
@@ -59,7 +59,7 @@ class RouterKill(Fault):
         return None
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Require that the Router's container has restarted or terminated."""
+        """Return proof of the fault once the Router's container has restarted or terminated."""
         return container_replaced(target.router, ROUTER_CONTAINER, evidence) if target.router else None
 
     def has_recovered(self, target: Target, evidence: Evidence) -> bool:

@@ -19,9 +19,9 @@ from steps.s3.bucket import Bucket, ObjectExists, ObjectNotFound
 SCHEMA = 1
 PREFIX = "history/"
 MAX_AGE_DAYS = 730
-"""Records older than this are ignored but stay in the bucket."""
+"""Maximum age of the history records to read. Older records are ignored but not deleted."""
 MOST = 40
-"""Maximum number of recent runs to read per fault. A chart shows no more than this."""
+"""Maximum number of recent runs to read from the history for each fault."""
 BASELINE_RUNS = 5
 """Number of earlier runs that a new run is compared with."""
 MIN_RUNS = 3
@@ -62,7 +62,7 @@ class Record:
         return self.numbers.get("write_downtime_seconds")
 
     def same_cluster(self, uid: str) -> bool:
-        """Return whether this record may belong to the cluster with `uid`. A recreated cluster has a different UID."""
+        """Return whether this record may be from the cluster with `uid` and not an older one of the same name."""
         return not uid or self.cluster_uid in ("", uid)
 
     @property

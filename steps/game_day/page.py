@@ -132,6 +132,6 @@ def trend_view(trend: Trend) -> TrendView:
         baseline_text += f"worst {seconds(comparison.worst or 0)}, limit {seconds(comparison.limit or 0)}"
         own_text = f"this run: {seconds(float(own[-1].downtime or 0))}; " if own else "this run: not measured; "
         summary, tone = own_text + baseline_text, "bad" if comparison.regressed else "good"
-    # Safe to mark as markup, because `Drawing` escapes all text.
+    # The SVG needs no further escaping, because `Drawing` escapes all text.
     drawings = [Markup(chart(trend, width)) if trend.records else "" for width in (WIDE, NARROW)]
     return TrendView(trend.label, summary, tone, *drawings)

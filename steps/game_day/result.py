@@ -190,7 +190,7 @@ def _drill(
         comparison = compare(downtime, earlier, criteria.regression_percent, criteria.regression_floor_seconds)
     checks = state.looks.get(number - 1), state.looks.get(number)
     if report is not None and child is not None and report["verdict"] == Outcome.PASS and child.phase in FAILED:
-        # A step failed after the report was written, so the fault may not have been undone.
+        # The drill passed but a later step of its run failed, so the fault may not have been rolled back.
         reason = (
             f"The drill's verdict is PASS, but its run ended in phase {child.phase}: {child.message or 'no message'}."
         )
@@ -284,7 +284,7 @@ def _is_comparable(entry: Entry, other: Entry) -> bool:
 
 
 def _trend_label(entry: Entry) -> str:
-    """Return the fault name and the explicitly set parameters that affect comparability."""
+    """Return a trend's label: the fault name, followed by the entry's parameters that can affect write downtime."""
     parameters = [f"{key}={value}" for key, value in entry.given.items() if key in entry.like]
     return f"{entry.fault} {' '.join(parameters)}".strip()
 
@@ -292,7 +292,7 @@ def _trend_label(entry: Entry) -> str:
 def _sentence(outcome: Outcome, drills: Sequence[Drill], points: int) -> str:
     passed = sum(drill.verdict == Outcome.PASS for drill in drills)
     text = f"{passed} of {count(len(drills), 'drill')} passed, with a score of {points} of 100"
-    # Aborted and invalid drills have no comparable numbers.
+    # Leave out aborted and invalid drills, because their measurements are unreliable.
     counted = [drill.numbers for drill in drills if drill.verdict in COMPARABLE_VERDICTS]
     if counted:
         downtimes = [

@@ -158,7 +158,10 @@ class GameDay:
         state.save(self._bucket, self.state)
 
     def _wait_until_steady(self, after: int) -> bool:
-        """Wait for a steady state after drill `after` (0 for the start), record the check, and return its result."""
+        """Wait until the cluster is steady, record the check, and return whether it passed.
+
+        `after` is the number of the preceding drill, or 0 before the first drill.
+        """
         state = self.state
         if after not in state.looks:
             limit = self._rules.steady_limit_seconds
@@ -191,7 +194,7 @@ class GameDay:
             self._save()
         self._follow(number, child)
         ended_workflow = self._kube.find("workflows", child.run)
-        # If the game day is being deleted, an owner reference would delete the drill's run and its status too.
+        # Set no owner reference if the game day is being deleted, or the drill's Workflow would be deleted with it.
         if ended_workflow and (parent := self._parent()) and not parent["metadata"].get("deletionTimestamp"):
             drill_runs.set_owner(self._kube, parent, ended_workflow)
         self._save()
@@ -225,7 +228,8 @@ class GameDay:
                 log("drill-running", number=number, run=child.run, at=activity, seconds=round(elapsed))
                 logged_activity, logged_at = activity, elapsed
             if stop_by is None and (reason := self._stop_child(elapsed)):
-                if elapsed <= self._rules.drill_limit_seconds:  # A drill that times out does not end the game day.
+                # Any reason other than the drill's own timeout also ends the game day.
+                if elapsed <= self._rules.drill_limit_seconds:
                     self.state.stopped = self.state.stopped or reason
                 child.message = reason
                 stop_drills.stop(self._kube, child.run)
@@ -273,7 +277,7 @@ class GameDay:
 
         parent = self._parent()
         if parent is None:
-            # A step that is run manually has no Workflow.
+            # Inside a workflow, a missing Workflow object means that the game day was deleted.
             return "the game day was deleted" if os.environ.get("TIPHYS_WORKFLOW") else ""
         if stopping(parent) or parent["metadata"].get("deletionTimestamp"):
             return "the game day was stopped"
@@ -301,7 +305,7 @@ class GameDay:
         try:
             value = read_kill_switch(self._kube)
         except StepError:
-            return ""  # An unavailable API server must not stop the game day.
+            return ""  # Continue the game day if the API server is unavailable.
         if is_switched_off(value):
             self._switch_at = self._switch_at or polling.now()
             return kill_switch_message(value)

@@ -40,7 +40,8 @@ def check_steady_state(kube: Kube, cluster: str) -> ClusterStatus:
         lacking.append(f"the group is not fully ONLINE: {facts.topology.summary()}")
     if facts.routers_ready < max(facts.routers_wanted, 1):
         lacking.append(f"{facts.routers_ready} of {facts.routers_wanted} Routers are ready")
-    if not facts.pending.primary_unregistered:  # An unregistered primary has its own, more detailed finding.
+    # An unregistered primary is reported as a critical finding, so do not also list it as a pending operation.
+    if not facts.pending.primary_unregistered:
         lacking += facts.pending.reasons()
     lacking += [f"{finding.check}: {finding.seen}" for finding in judge_facts(facts) if finding.severity == CRITICAL]
     return ClusterStatus(

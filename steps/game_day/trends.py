@@ -15,7 +15,7 @@ MOST = 40
 
 
 def chart(trend: Trend, width: float) -> str:
-    """Return an SVG of `width` units with a point for each run and a line for the median of the earlier runs."""
+    """Return an SVG chart, `width` units wide, with a point for each run and a line at the median of earlier runs."""
     records = list(trend.records)[-MOST:]
     drawing = Drawing(width, f"Write downtime history of {trend.label}")
     left, right, top, bottom = 46.0, width - 14, 16.0, 16.0 + HEIGHT

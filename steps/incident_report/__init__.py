@@ -1,1 +1,1 @@
-"""The incident-report runbook: collects evidence of a failure and names its likely cause."""
+"""The incident-report runbook, which collects evidence of a failure and identifies its likely cause."""

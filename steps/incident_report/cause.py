@@ -16,19 +16,19 @@ from steps.kube.pods import is_terminating, name_of, why_not_ready
 from steps.mysql.source_spec import lookup
 
 EPISODE_SECONDS = 120
-"""Maximum time between two signs of failure that belong to one incident.
+"""Maximum time between two consecutive signs of failure in the same incident.
 
-If the server of the first sign rejoined the group in between, the second sign starts a new incident.
+A sign also starts a new incident if the previously affected server has rejoined the group in the meantime.
 """
 MOST_PROOF = 8
 
 _EFFECTS = (Kind.EXPELLED, Kind.QUORUM_LOST, Kind.UNKNOWN)
-"""Kinds of failure that are seen whenever the group loses a member.
+"""Kinds of failure that are usually only symptoms, because they occur whenever the group loses a member.
 
-One of them is reported as the cause only if nothing else explains the loss.
+They are reported as the cause only if nothing else explains why the member was lost.
 """
 _REACTIONS = (Kind.POD_DELETED, Kind.EVICTED, Kind.SHUT_DOWN, Kind.PRIMARY_SWITCHED)
-"""Actions that people and the operator take after a member was lost."""
+"""Kinds of event that may be a response to a member's failure, such as an administrator deleting its pod."""
 _BEFORE_START = (None, "PENDING", "INITIALIZING", "INVALID")
 
 
@@ -60,7 +60,7 @@ class Cause:
 
 
 class _History:
-    """The times at which the servers came ONLINE, and the changes of the primary."""
+    """A record of when each server came ONLINE and when the primary changed."""
 
     def __init__(self, evidence: Evidence, lines: Sequence[Line]) -> None:
         self._lines = lines
@@ -75,17 +75,19 @@ class _History:
                     self._online.append((name_of(pod), at))
 
     def has_ended(self, sign: Sign, by: datetime | None = None) -> bool:
-        """Return whether the server that `sign` concerns had rejoined the group by the time `by`, or at all if None.
+        """Return whether the server affected by `sign` had rejoined the group by the time `by`.
 
-        If the sign concerns the whole group, it is enough that any server rejoined.
+        If `by` is None, a rejoin at any later time is accepted. If the failure affected the whole group, a rejoin of
+        any server is accepted.
         """
         if sign.kind is Kind.PRIMARY_SWITCHED:
             return by is None or not within(by, sign.at, 0, 1)
         start = sign.at
-        if sign.kind in (Kind.POD_DELETED, Kind.EVICTED):  # A terminating pod stays ONLINE for a while.
+        # A terminating pod stays ONLINE for a while, so look for a rejoin only after its replacement was created.
+        if sign.kind in (Kind.POD_DELETED, Kind.EVICTED):
             start = max(start, self._created.get(sign.pod) or start)
         rejoined = (at for pod, at in self._online if sign.pod in (pod, "") and (at - start).total_seconds() > 1)
-        # Kubernetes rounds its times down to the second.
+        # Allow one second of tolerance, because Kubernetes truncates timestamps to whole seconds.
         return not sign.lasting and any(by is None or (at - by).total_seconds() < 1 for at in rejoined)
 
     def primary_at(self, at: datetime) -> str:
@@ -114,13 +116,13 @@ def diagnose(evidence: Evidence) -> Cause:
     history = _History(evidence, lines)
     created = parse_time(lookup(evidence.resource, "metadata", "creationTimestamp"))
     signs = [*pod_signs.find(evidence), *log_signs.find(lines, evidence.expected_pods)]
-    # Events outlive a deleted cluster of the same name.
+    # Ignore anything older than the cluster, such as the Events of a deleted cluster with the same name.
     episodes = _episodes([sign for sign in signs if not created or sign.at >= created], history)
     down = sorted(set(evidence.expected_pods) - set(evidence.online))
     is_known = bool(evidence.expected_pods)
 
     def is_candidate(episode: list[Sign]) -> bool:
-        if down:  # An incident that the servers have recovered from does not explain why one is down now.
+        if down:  # If a server is down now, consider only the incidents from which it has not recovered.
             return any(sign.pod in (*down, "") and not history.has_ended(sign) for sign in episode)
         return any(sign.lasting or sign.at >= evidence.since for sign in episode)
 
@@ -158,14 +160,14 @@ def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
     origins = [sign for sign in episode if sign.kind not in _EFFECTS]
     if episode[0].kind in _EFFECTS:
         origins = [sign for sign in origins if sign.kind not in _REACTIONS or within(sign.at, episode[0].at, 0, 10)]
-    # Prefer failures that no Tiphys run explains. A clean shutdown alone does not count as one, because the kubelet
-    # also shuts the server down during a planned restart.
+    # Prefer failures that were not caused by a Tiphys run.
+    # A clean shutdown alone is not treated as such a failure, because planned restarts also shut the server down.
     unplanned = [sign for sign in origins if not own_runs.responsible(evidence, sign)]
     if any(sign.kind is not Kind.SHUT_DOWN for sign in unplanned):
         origins = unplanned
-    # Consider the first 10 seconds. A lost node counts at any time, because Kubernetes notices it late.
+    # Choose among the failures of the first 10 seconds. Always include a lost node, which Kubernetes detects late.
     early = [sign for sign in origins if within(sign.at, origins[0].at, 0, 10) or sign.kind is Kind.NODE_LOST]
-    # If a server exited for an unknown reason, its expulsion is not the cause.
+    # Prefer an unexplained server exit to the expulsion that followed it.
     exits = [sign for sign in episode if sign.kind is Kind.UNKNOWN and sign.detail != log_signs.LEFT]
     effects = [sign for sign in episode if sign.kind in _EFFECTS]
     kind = min((sign.kind for sign in early or exits or effects), key=lambda kind: kind.rank)
@@ -176,14 +178,15 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
     main = _main_signs(evidence, episode)
     kind = main[0].kind
     pods = tuple(sorted({sign.pod for sign in main} - {""}))
-    # Every member logs the same message about the group, so quote each message once.
+    # Quote each log message only once, because every member logs the same messages about the group.
     quoted = [line for sign in (*main, *episode) for line in sign.proof]
     proof: dict[str, str] = {}
     for line in quoted:
         proof.setdefault(line.partition(": ")[2] if " log of " in line[:16] else line, line)
     primary = history.primary_at(episode[0].at)
     if primary.endswith(":3306") and kind in (Kind.POD_DELETED, Kind.EVICTED) and len(pods) == 1:
-        primary = pods[0]  # The logs name an IP address that no pod has any longer.
+        # The logs identify the primary by an IP address that no pod has now, so assume it was the deleted pod.
+        primary = pods[0]
     others = {s.pod: s.kind for s in reversed(episode) if s.kind not in _EFFECTS and s.pod not in (*pods, "")}
     cause = Cause(
         kind=kind,

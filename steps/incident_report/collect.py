@@ -136,7 +136,7 @@ class Collector:
         return sorted(events, key=lambda event: str(event_time(event)))[-EVENTS_PER_OBJECT:]
 
     def _node(self, name: str) -> Object:
-        """Return a node without its annotations and its list of images, which concern other teams."""
+        """Return a node's taints and status. Omit annotations and images, which may expose other teams' data."""
         node = self._kube.get("nodes", name)
         status = {key: lookup(node, "status", key) for key in ("conditions", "capacity", "allocatable", "nodeInfo")}
         spec = {key: lookup(node, "spec", key) for key in ("unschedulable", "taints")}
@@ -170,13 +170,15 @@ def _tail(kube: Kube, run: ContainerRun, previous: bool, limits: tuple[int, int]
     most_lines, most_bytes = limits
     for lines in (most_lines, most_lines // 10, most_lines // 100):
         text = kube.log(run.pod, run.container, lines=lines, previous=previous, limit_bytes=most_bytes)
-        # The byte limit cuts off the newest lines, which matter most. Ask for fewer lines instead.
+        # If the byte limit was reached, retry with fewer lines, because the limit cuts off the newest lines.
         if len(text.encode()) < most_bytes:
             break
     else:
         gaps.append(Gap(source, f"The last {lines} lines exceed {most_bytes // 2**20} MiB, so the newest are missing."))
-        return text[: text.rfind("\n") + 1]  # A partial line could end with the start of a secret.
-    if text.startswith("unable to retrieve container logs"):  # The kubelet sends this with status 200.
+        # Drop the truncated last line, because redaction would not recognize a partial secret.
+        return text[: text.rfind("\n") + 1]
+    # The kubelet returns this error as the log's content, with HTTP status 200.
+    if text.startswith("unable to retrieve container logs"):
         raise StepError(text.strip()[:300])
     if text.count("\n") >= lines:
         gaps.append(Gap(source, f"Only the last {lines} lines were read.", "Look for older lines in your log store."))

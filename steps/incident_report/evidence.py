@@ -26,7 +26,7 @@ class Gap:
 
 @dataclass(frozen=True, order=True)
 class ContainerRun:
-    """One run of a container. `number` is the container's restart count during that run."""
+    """One execution of a container, from its start to its exit. `number` is its restart count at the time."""
 
     pod: str
     uid: str
@@ -89,14 +89,14 @@ class Evidence:
 
     @property
     def expected_pods(self) -> list[str]:
-        """Names of the server pods that the spec asks for, or of those that exist if the spec is unknown."""
+        """Names of the server pods according to the spec, or of the existing server pods if the spec is unknown."""
         if self.resource is None:
             return [name_of(pod) for pod in self.servers]
         return [f"{self.cluster}-{ordinal}" for ordinal in range(int(lookup(self.resource, "spec", "instances") or 1))]
 
     @property
     def seen_servers(self) -> list[Object]:
-        """The current server pods and those in `first`, which may have been replaced since."""
+        """The current server pods, plus those from the first collection, which may since have been replaced."""
         return [*(self.first.servers if self.first else ()), *self.servers]
 
     @property
@@ -122,7 +122,7 @@ class Evidence:
         return [member.pod for member in self.topology.members if member.role == "PRIMARY" and member.pod in online]
 
     def after(self, first: Evidence) -> Evidence:
-        """Return this evidence, completed with the objects and logs in `first` that have disappeared since."""
+        """Return this evidence, plus any objects and logs from the earlier collection `first` that no longer exist."""
         events = {name_of(event): event for event in (*first.events, *self.events)}
         return replace(
             self,
@@ -171,7 +171,7 @@ def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | N
         state, last = status.get("state") or {}, lookup(status, "lastState", "terminated")
         run = ContainerRun(name_of(pod), pod["metadata"].get("uid", ""), status["name"], status.get("restartCount", 0))
         if "waiting" in state:
-            # The restart count grows only when the next run starts.
+            # While a container is waiting to restart, its restart count still refers to the last run.
             if last:
                 yield run, True, last
             continue

@@ -20,7 +20,7 @@ REAPPLY = "Run `tiphys install` again, or apply the manifests, to grant the Role
 
 @dataclass(frozen=True)
 class Reading(Generic[T]):
-    """A read in progress."""
+    """A pending read of one evidence source. The read runs in a background thread."""
 
     source: str
     future: Future[T]
@@ -48,14 +48,16 @@ class Reading(Generic[T]):
 
 
 class Gatherer:
-    """Starts concurrent reads, and lists those that fail or time out in `gaps`."""
+    """Runs reads concurrently. Reads that fail or time out are recorded in `gaps`."""
 
     def __init__(self, seconds: float = SOURCE_SECONDS) -> None:
         self.seconds = seconds
         self.gaps: list[Gap] = []
 
     def start(self, source: str, read: Callable[[], T], *, grant: str = REAPPLY, remedy: str = "") -> Reading[T]:
-        """Start a read in a daemon thread. With a thread pool, a read that hangs would delay the step's exit.
+        """Start reading a source in a daemon thread.
+
+        A thread pool is not used, because it would wait for a hung read before the step could exit.
 
         Args:
             grant: Advice if Kubernetes forbids the read.

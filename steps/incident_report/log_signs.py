@@ -23,7 +23,7 @@ UNREACHABLE = re.compile(r"Member with address (\S+) has become unreachable")
 ELECTED = re.compile(r"A new primary with address (\S+) was elected")
 PRIMARY_LEFT = re.compile(r"Primary server with address (\S+) left the group")
 SHUTDOWN = re.compile("Received SHUTDOWN from user (?!<)")
-"""Matches a shutdown that a client requested. A shutdown can be slow, so the container may not have exited yet."""
+"""Matches the log message of a client's SHUTDOWN statement, which can appear long before the container exits."""
 SWITCH = re.compile("Starting group operation local execution: Primary election change")
 ONLINE = re.compile(r"(?:This server|The member with address (\S+)) was declared online")
 

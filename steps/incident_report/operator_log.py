@@ -19,21 +19,21 @@ def time_of(line: str) -> datetime | None:
 
 
 def own_lines(log: str, namespace: str, cluster: str) -> str:
-    """Return the lines that name the cluster or one of its pods, and no other cluster.
+    """Return the log lines that mention this cluster or its pods, and do not mention any other cluster.
 
-    Most lines name no namespace. If the log shows a cluster of the same name in another namespace, such lines are
-    ambiguous and are dropped.
+    Most lines do not include a namespace. They are dropped as ambiguous if the log also mentions a cluster with the
+    same name in another namespace.
     """
     name = re.escape(cluster)
     own_object = re.compile(rf"{name}(-\d+|-router(-[a-z0-9]+){{0,2}})?")
     slashed = re.compile(rf"(?<![\w/.-])(?P<namespace>{_NAME})/(?P<name>{name}(-\d+)?)(?![\w/-])")
-    # The bare name needs context, because a cluster can be called `mysql` or `cluster`.
+    # Match the cluster name only in known contexts, because it may be a common word such as `mysql` or `cluster`.
     mention = re.compile(
         rf"(?<![\w./-])(?:{name}-\d+(?![\w-])|{name}: |(?:[Cc]luster[ =]|name=)'?{name}(?![\w-]))",
     )
 
     def references(line: str) -> set[tuple[bool, bool]]:
-        """Return a pair for each namespace-qualified name in a line: (namespace matches, name matches the cluster)."""
+        """For each namespace-qualified name in a line, return whether its namespace and its name match the cluster."""
         found = [match for pattern in (_HOST, _PREFIX, slashed) for match in pattern.finditer(line)]
         return {(match["namespace"] == namespace, bool(own_object.fullmatch(match["name"]))) for match in found}
 

@@ -31,7 +31,7 @@ Any other kind, such as an OOM kill during a rolling restart, is not attributed 
 
 
 def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
-    """Return a short record of each run on a cluster. Parameters are left out, because they can hold secrets."""
+    """Return a summary of each workflow run for a cluster. Parameters are omitted, because they may contain secrets."""
     records = []
     for workflow in workflows:
         specs = (lookup(workflow, "status", "storedWorkflowTemplateSpec"), workflow.get("spec"))
@@ -59,9 +59,9 @@ def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
 
 
 def responsible(evidence: Evidence, sign: Sign) -> tuple[str, str] | None:
-    """Return the name of the Tiphys run that caused a disruption and a sentence that gives the evidence, or None.
+    """Return the name of the Tiphys run that caused a disruption, together with a sentence of evidence.
 
-    A run that is still waiting for approval is never taken as the cause.
+    Return None if no run caused it. Runs that are still waiting for approval are ignored.
     """
     for run in evidence.runs or ():
         for step in run["steps"]:

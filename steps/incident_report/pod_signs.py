@@ -15,7 +15,7 @@ from steps.kube.pods import name_of
 from steps.mysql.source_spec import lookup
 
 STOP_SECONDS = 180
-"""Maximum time from the kubelet's decision to stop a container until its exit. The grace period is 120 s."""
+"""Maximum time that a container takes to exit once the kubelet stops it: the 120 s grace period plus a margin."""
 
 PRESSURES = ("MemoryPressure", "DiskPressure", "PIDPressure")
 _FATAL_SIGNALS = (4, 6, 7, 8, 11)
@@ -38,7 +38,7 @@ _DISRUPTIONS = {"DeletionByTaintManager": Kind.NODE_LOST, "DeletionByPodGC": Kin
 def find(evidence: Evidence) -> list[Sign]:
     """Return the signs of failure in pods, Events and nodes.
 
-    A container exit or a pod replacement is left out if it only results from another sign, such as an eviction.
+    Container exits and pod replacements are omitted if they were caused by another failure, such as an eviction.
     """
     decisions = [*_events(evidence), *_deletions(evidence), *_nodes(evidence)]
     decisions += _replacements(evidence, decisions)
@@ -46,9 +46,9 @@ def find(evidence: Evidence) -> list[Sign]:
 
 
 def _was_ordered(sign: Sign, ran: float, decisions: Sequence[Sign]) -> bool:
-    """Return whether a container exited because Kubernetes had decided to stop it.
+    """Return whether a container exited because Kubernetes stopped it.
 
-    Only a decision during the container's lifetime counts, which is the `ran` seconds before the exit.
+    `ran` is the container's uptime in seconds. Decisions that Kubernetes made before the container started are ignored.
     """
     return sign.kind in (Kind.SHUT_DOWN, Kind.KILLED, Kind.UNKNOWN) and any(
         other.pod == sign.pod and within(other.at, sign.at, min(STOP_SECONDS, ran), 1) for other in decisions
@@ -99,7 +99,7 @@ def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind,
     if code - 128 in _FATAL_SIGNALS:
         return Kind.CRASHED, f"signal {code - 128}", []
     if matching(r"Restart server failed|Clone (Apply|recovery).* restart"):
-        return Kind.NONE, "", []  # A member restarts after it was cloned.
+        return Kind.NONE, "", []  # The restart that follows a clone is not a failure.
     # The operator sets exit_state_action=ABORT_SERVER, so a member that drops out of the group shuts itself down.
     if matching("The plugin encountered a critical error and will abort"):
         for kind, pattern in ((Kind.REPLICATION_ERROR, log_signs.APPLIER_ERROR), (Kind.EXPELLED, log_signs.EXPELLED)):
@@ -122,7 +122,10 @@ def _rebooted_node(evidence: Evidence, pod: Object, at: datetime) -> str:
 
 
 def _events(evidence: Evidence) -> Iterator[Sign]:
-    """Yield the signs of failure in Events. A failed probe alone is ignored, because probes also fail after a crash."""
+    """Yield the signs of failure in Kubernetes Events.
+
+    A failed probe is not a sign of failure by itself, because it may only be the result of a crash.
+    """
     cordoned = {name_of(node) for node in evidence.nodes if lookup(node, "spec", "unschedulable")}
     for event in evidence.events:
         pod, at, message = lookup(event, "involvedObject", "name"), event_time(event), str(event.get("message") or "")
@@ -141,7 +144,7 @@ def _events(evidence: Evidence) -> Iterator[Sign]:
 def _deletions(evidence: Evidence) -> Iterator[Sign]:
     for pod in evidence.seen_servers:
         name, metadata = name_of(pod), pod["metadata"]
-        if name not in evidence.expected_pods:  # The cluster is being scaled down.
+        if name not in evidence.expected_pods:  # Ignore pods that are removed by a scale-down.
             continue
         lasting = any(pod is other for other in evidence.servers)
         target = conditions(pod).get("DisruptionTarget") or {}
@@ -155,14 +158,17 @@ def _deletions(evidence: Evidence) -> Iterator[Sign]:
 
 
 def _has_stopped(pod: Object) -> bool:
-    """Return whether the kubelet has stopped a deleted pod, which overwrites the pod's original `deletionTimestamp`."""
+    """Return whether the kubelet has finished stopping a deleted pod.
+
+    At that point, `deletionTimestamp` is overwritten and no longer shows when the deletion was requested.
+    """
     return bool(pod["metadata"].get("deletionGracePeriodSeconds") == 0)
 
 
 def _replacements(evidence: Evidence, known: Sequence[Sign]) -> list[Sign]:
-    """Infer pod deletions that no Event or other sign in `known` explains.
+    """Infer pod deletions from creation times, unless an Event or another sign in `known` already explains them.
 
-    A pod counts as replaced if it was created more than a minute after both its volume claim and its cluster.
+    A pod is assumed to be a replacement if it is more than a minute younger than both its volume claim and its cluster.
     """
     signs = []
     claims = {name_of(claim): parse_time(claim["metadata"].get("creationTimestamp")) for claim in evidence.claims}
@@ -183,7 +189,7 @@ def _nodes(evidence: Evidence) -> Iterator[Sign]:
         node = lookup(pod, "spec", "nodeName")
         for name, condition in nodes.get(node, {}).items():
             is_lost = name == "Ready" and condition["status"] != "True"
-            # Pressure is a cause only if the member is down.
+            # Report node pressure only if the member on that node is down.
             is_pressed = name in PRESSURES and condition["status"] == "True" and name_of(pod) not in evidence.online
             if (is_lost or is_pressed) and (at := parse_time(condition.get("lastTransitionTime"))):
                 proof = f"{at:%H:%M:%S} node {node}: {name}={condition['status']}: {condition.get('message', '')}"

@@ -24,13 +24,13 @@ QUERY_SECONDS = 3.0
 
 
 def needs_primary(evidence: Evidence) -> bool:
-    """Return whether the group has no primary, or one whose pod is terminating."""
+    """Return whether the group has no primary or the primary's pod is terminating."""
     leaving = {name_of(pod) for pod in evidence.servers if is_terminating(pod)}
     return bool(evidence.servers) and not set(evidence.primaries) - leaving
 
 
 def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds: float) -> None:
-    """Return when the group has a primary that accepts writes and is not terminating, or after about `seconds`."""
+    """Wait up to about `seconds` until the group has a writable primary whose pod is not terminating."""
 
     def has_primary() -> bool:
         pods = kube.servers(cluster)

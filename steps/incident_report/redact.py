@@ -15,17 +15,17 @@ from steps.mysql.spec_secrets import without_secrets
 
 REMOVED = "[removed]"
 SHORT = 8
-"""Secrets with fewer characters are removed only as whole words. They would otherwise match inside ordinary words."""
+"""Secrets shorter than this are redacted only as whole words, so that they do not match parts of ordinary words."""
 
 _PUBLIC_KEY = re.compile(r"(?i).*(user(name)?|host|region|endpoint(_?url)?|\.crt)|(ca|crl)\.pem")
 _WORD = r"(?:pass(?:word|wd|phrase)\d?|pwd|secret|token|credentials?|(?:api|access|private|secret)[-_.]?key)"
-# A string may lack its closing quote, because the server truncates long statements.
+# The closing quote is optional, because the server truncates long statements in its log.
 _QUOTED = r"""(?:'(?:[^'\\\n]|\\.|'')*'?|"(?:[^"\\\n]|\\.|"")*"?)"""
 _PATTERNS = [
     re.compile(pattern, re.IGNORECASE | re.MULTILINE)
     for pattern in (
         r"(-----BEGIN [A-Z ]*PRIVATE KEY-----)[\s\S]*?(?=-----END|\Z)",
-        # Also remove the rest of the line, because it can hold REPLACE 'old password' or further accounts.
+        # Redact to the end of the line, which may also contain REPLACE 'old password' or more accounts.
         r"(\bIDENTIFIED\s+(?:WITH\s+\S+\s+)?(?:BY|AS)\s+).*",
         r"(\bSET\s+PASSWORD\b[^=\n]{0,200}=\s*).*",
         r"(://[^\s/:@]*:)\S{1,500}(?=@)",
@@ -43,12 +43,13 @@ _KEPT_ANNOTATIONS = re.compile(
 )
 """Annotations whose values are kept in the report.
 
-All other values are removed, because the annotations of kubectl, kopf and the Tiphys lock can hold a copy of the spec.
+The values of all other annotations are removed, because kubectl, kopf and the Tiphys lock may store a copy of the spec
+in them.
 """
 
 
 class Redactor:
-    """Removes known secret values, also in their common encodings, and text that looks like a secret."""
+    """Redacts known secret values, including their common encodings, and any text that looks like a secret."""
 
     def __init__(self, secrets: Iterable[str] = ()) -> None:
         forms = {form for secret in secrets if secret.strip() for form in _forms(secret)}
@@ -83,7 +84,7 @@ class Redactor:
         cleaned = {**obj, "metadata": metadata}
         if "spec" in obj:
             cleaned["spec"], cleaned["removed"] = without_secrets(obj["spec"])
-        if "status" in obj:  # kopf can store its copy of the spec in the status.
+        if "status" in obj:  # Drop `status.kopf`, where kopf may store a copy of the spec.
             cleaned["status"] = {key: value for key, value in (obj["status"] or {}).items() if key != "kopf"}
         result: Object = self.data(cleaned)
         return result
@@ -113,7 +114,7 @@ def secret_values(secret: Object) -> set[str]:
 
 
 def inline_secrets(objects: Iterable[Object]) -> set[str]:
-    """Return the values of environment variables that are named like secrets, since a log may repeat them."""
+    """Return the values of environment variables whose names suggest a secret, so that logs can be redacted."""
     return {
         str(variable["value"])
         for obj in objects

@@ -26,7 +26,7 @@ from steps.report.page import Tile
 
 MOST_ROWS, MOST_DUMP_LINES = 400, 80
 LEAD = timedelta(seconds=10)
-"""The timeline shows rows from this long before the incident. The page collapses earlier rows."""
+"""How long before the incident the visible timeline starts. Earlier rows are collapsed."""
 MARKS = {OK: "✓", WARNING: "!", CRITICAL: "✕", "unknown": "?"}
 WRITES = (
     "This report cannot tell whether a write was lost. GTID sets show only what the servers have now. To find out, "
@@ -144,7 +144,7 @@ def _members(evidence: Evidence) -> list[dict[str, Any]]:
 
 
 def render(report: dict[str, Any]) -> str:
-    """Render the page from the result of `document`."""
+    """Render the HTML page from the report data that `document` returns."""
     is_quiet = report["cause"] in (Kind.NONE, Kind.OWN_RUN, Kind.PRIMARY_SWITCHED)
     tone = WARNING if report["health"] == OK and not is_quiet else report["health"]
     when = f"{report['cause_at'][11:19]} UTC, {report['cause_age']} before this report" if report["cause_at"] else ""
@@ -168,7 +168,7 @@ def render(report: dict[str, Any]) -> str:
         "tiles": tiles,
         "program": version("tiphys"),
         "r": report,
-        # The start of an incident and its latest state matter most.
+        # If there are too many rows, keep the first and the last ones and omit the middle.
         "during": during if len(during) <= MOST_ROWS else during[: MOST_ROWS // 2] + during[-MOST_ROWS // 2 :],
         "omitted": max(0, len(during) - MOST_ROWS),
         "before": [row for row in notable if row["before_incident"]][-MOST_ROWS:],
@@ -181,7 +181,7 @@ def render(report: dict[str, Any]) -> str:
 
 
 def write_archive(path: Path, evidence: Evidence, redactor: Redactor, reports: Sequence[Path]) -> None:
-    """Write the archive for a support case. `reports` are files that are already free of secrets."""
+    """Write the archive to attach to a support case. The files in `reports` must already be redacted."""
     folder = f"{evidence.cluster}-{evidence.at:%Y%m%dT%H%M%SZ}"
     files = {report.name: report.read_text(encoding="utf-8") for report in reports}
     files["README.txt"] = f"{SHARING}\n\n{WRITES}\n"

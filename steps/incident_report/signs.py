@@ -1,4 +1,4 @@
-"""The causes that incident-report can name, and the observed signs of failure from which it chooses a cause."""
+"""The possible causes of an incident, and the observed signs of failure that point to them."""
 
 from __future__ import annotations
 
@@ -56,5 +56,5 @@ class Sign:
 
 
 def within(at: datetime, reference: datetime, before: float, after: float) -> bool:
-    """Return whether `at` is at most `before` seconds earlier and `after` seconds later than `reference`."""
+    """Return whether `at` lies in the range from `reference - before` to `reference + after`, in seconds."""
     return reference - timedelta(seconds=before) <= at <= reference + timedelta(seconds=after)

@@ -1,4 +1,4 @@
-"""The incident-report step."""
+"""The incident-report step, which collects evidence about a cluster's failure and writes a report."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class IncidentReportOutputs:
 
 
 def _without_passwords(context: click.Context, option: click.Parameter, reason: str | None) -> str:
-    """Redact the reason while the options are parsed, because a step logs its options when it starts."""
+    """Redact `--reason` during option parsing, because a step logs its options as soon as it starts."""
     return Redactor().text(reason or "")
 
 
@@ -77,7 +77,8 @@ def incident_report(
     evidence = collector.collect(start)
     has_events = any(lookup(event, "involvedObject", "kind") == "InnoDBCluster" for event in evidence.events)
     if evidence.is_deleted and not evidence.servers and not has_events:
-        kube.cluster(cluster)  # The name is probably misspelled. This raises an error that lists the clusters.
+        # The cluster name is probably misspelled, so raise the error that lists the existing clusters.
+        kube.cluster(cluster)
     log("evidence-collected", logs=len(evidence.logs), events=len(evidence.events), members=len(evidence.members))
     if wait_seconds and collector.credentials and present.needs_primary(evidence):
         present.wait_for_primary(kube, cluster, collector.credentials, wait_seconds)
@@ -111,5 +112,6 @@ def incident_report(
 def _diagnose(evidence: Evidence) -> Cause:
     try:
         return diagnose(evidence)
-    except Exception as error:  # The evidence may be gone by the next run, so it must be saved in any case.
+    except Exception as error:
+        # Write the report even if the analysis fails, because the evidence may be gone by the next run.
         return Cause(Kind.UNKNOWN, proof=(f"The analysis failed, which is a bug in Tiphys: {error!r}",))

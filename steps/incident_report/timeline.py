@@ -15,9 +15,9 @@ from steps.mysql.source_spec import lookup
 
 BAD, NOTE, GOOD, ROUTINE = "bad", "note", "good", "routine"
 FOLD_SECONDS = 2
-"""Identical messages that are at most this far apart share one row, even if different pods reported them."""
+"""Identical messages within this many seconds are merged into one row, even if they come from different pods."""
 RETRY_SECONDS = 300
-"""Replaces `FOLD_SECONDS` for log messages that are not known to mark a state change. Most of them are retries."""
+"""The longer merge window for log messages that are not known state changes. Such messages are mostly retries."""
 
 _MESSAGES = [
     (re.compile(pattern), tone)
@@ -32,7 +32,8 @@ _MESSAGES = [
         (r"Failed to establish MySQL client connection in Group|\[GCS\] (Error on open|Error connect)", ROUTINE),
         (r"Insecure configuration|CA certificate|Failed to (initialize TLS|set up SSL)|Neither --relay-log", ROUTINE),
         (r"\[GCS\] (Automatically adding|Shutting down an outgoing)|Storing MySQL user name|.*deprecated", ROUTINE),
-        (r"Failed to set NUMA memory policy", ROUTINE),  # Containers are usually not allowed to call mbind.
+        # This warning is harmless: containers are usually not allowed to call mbind().
+        (r"Failed to set NUMA memory policy", ROUTINE),
     )
 ]
 _TRIMMED = re.compile(

@@ -1,1 +1,1 @@
-"""The node-drain-drill runbook, which drains a node as for maintenance and measures the impact on clients."""
+"""The node-drain-drill runbook, which simulates node maintenance with a drain and measures the impact on clients."""

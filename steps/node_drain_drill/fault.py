@@ -48,7 +48,7 @@ class DrainNode(Fault):
         self._inventory, self._options = inventory, options
         self._stopped = threading.Event()
         self._evictions: list[Eviction] = []
-        # A Router's node may have no server pods.
+        # Draining a Router's node removes no member if no server runs on that node.
         self.removes_member = bool(inventory.servers)
         owner = "Router" if inventory.router else "primary" if inventory.is_primary else "secondary"
         article = "a" if inventory.router else "the"
@@ -95,7 +95,10 @@ class DrainNode(Fault):
         return reasons
 
     def _owns(self, note: cordon.Cordon) -> bool:
-        """Return whether this drill owns a cordon. Scheduled runs in different namespaces can have the same name."""
+        """Return whether this drill created a cordon.
+
+        The namespace is compared too, because scheduled runs in different namespaces can have the same name.
+        """
         return note.workflow == self._options.workflow and self._inventory.namespace in ("", note.namespace)
 
     def _budget_conflicts(self) -> list[str]:
@@ -150,7 +153,7 @@ class DrainNode(Fault):
         )
 
     def _without_colocated(self, topology: Topology) -> Topology:
-        """Return the topology without the other members on this node."""
+        """Return the topology without the members that share the target's node. The target itself is kept."""
         inventory = self._inventory
         members = tuple(
             member
@@ -190,7 +193,10 @@ class DrainNode(Fault):
         return f"node {inventory.node} was empty after {duration:.1f} s ({len(self._evictions)} pods)"
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Verify that the node is empty, the target's pod UID changed and, if it is a member, it left the group."""
+        """Return proof of the drain once the node is empty and the target pod was replaced.
+
+        If the target is a member, it must also have left the group.
+        """
         if not evidence.injector_evidence:
             return None
         if target.router is not None:
@@ -211,7 +217,7 @@ class DrainNode(Fault):
         return Proof(at, seen_at, f"{evidence.injector_evidence}; {pod_proof.text}; the member left the group")
 
     def has_recovered(self, target: Target, evidence: Evidence) -> bool:
-        """Return whether as many Routers are ready as before the drain, on any node."""
+        """Return whether the cluster has as many ready Routers as before the drain."""
         servers = {sample.pod for sample in evidence.members}
         latest = {sample.pod: sample for sample in evidence.pods if sample.pod not in servers}
         return sum(sample.ready for sample in latest.values()) >= self._inventory.routers_ready

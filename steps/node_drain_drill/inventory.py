@@ -201,7 +201,7 @@ def _missing_permissions(kube: Kube) -> list[str]:
 def _choose_member(
     topology: Topology, primary: Member, nodes_by_pod: Mapping[str, str], options: DrainOptions
 ) -> Member:
-    """Return the member to monitor. If the node was specified by name and runs the primary, return the primary."""
+    """Return the member to monitor. With `target=node`, this is the primary if it runs on that node."""
     if options.target == "primary":
         return primary
     secondaries = sorted(topology.secondaries, key=lambda member: member.pod)

@@ -42,7 +42,10 @@ def _cluster_of(pod: Object) -> Key | None:
 
 
 def recently_restarted(servers: Iterable[Object], now: datetime) -> str:
-    """Describe the first server whose pod suggests that it has not rejoined its group, or return an empty string."""
+    """Describe the first server pod that is not ready or restarted too recently to have rejoined its group.
+
+    Return an empty string if there is no such pod.
+    """
     for pod in servers:
         if reason := why_not_ready(pod):
             return f"pod {name_of(pod)} {reason}"
@@ -67,7 +70,7 @@ def clusters_that_block(
     reasons = []
     for key, names in sorted(pods.items()):
         if (blocking := by_key.get(key)) is None:
-            continue  # The cluster was deleted, but its pods still exist.
+            continue  # Pods left over from a deleted cluster need no protection.
         declarations = (declared or {}).get(key[0], Declarations())
         labels = declarations.apply(blocking)["metadata"].get("labels") or {}
         if refusal := declarations.drill_refusal(key[1]):

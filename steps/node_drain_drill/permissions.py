@@ -10,7 +10,7 @@ from steps.locks.journal import JOURNAL_CONFIGMAP
 
 
 class CordonNotRemoved(Forbidden):
-    """A drill may have left a node cordoned, but the service account is no longer allowed to read or change nodes."""
+    """A node may still be cordoned, because the service account lost its node permissions during the drill."""
 
     @classmethod
     def of(cls, workflow: str, namespace: str) -> CordonNotRemoved:

@@ -95,7 +95,7 @@ def separate_members(
         seconds: Timeout for a member to rejoin, in addition to its termination time.
     """
     handled: list[ColocatedMember] = []
-    for _ in range(9):  # A group has at most nine members.
+    for _ in range(9):  # Bound the loop by the maximum group size of nine members.
         servers = {name_of(pod): pod for pod in context.kube.servers(context.cluster)}
         nodes_by_pod = {name: str(pod["spec"].get("nodeName") or "") for name, pod in servers.items()}
         topology = read_topology(context.kube, context.cluster, credentials=context.credentials)

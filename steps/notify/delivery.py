@@ -59,10 +59,10 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
         state.queue += [Queued(uuid.uuid4().hex[:12], message, list(ids)) for message in rules.messages]
         for item in state.queue:
             if set(item.waiting) - set(ids):
-                # A destination's URL was corrected or replaced. Send the undelivered message to the new URL.
+                # A destination URL has changed, so send the message to every destination that has not received it.
                 item.waiting = [each for each in ids if each not in item.sent]
         wanted = {message.key for message in rules.messages}
-        # Skip keys that another pod is sending, so that a recovery message cannot arrive before its problem message.
+        # Skip problems for which another pod is sending a message, so that a recovery cannot arrive before the failure.
         busy = {item.message.key for item in state.queue if item.claimed_until > stamp(now)}
         mine = [
             item for item in state.queue if item.message.key not in busy and (backlog or item.message.key in wanted)
@@ -90,7 +90,7 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
 
 
 def send(work: dict[Destination, list[Message]]) -> list[Outcome]:
-    """Send each destination its messages in order, and return within `SEND_SECONDS`."""
+    """Send the messages to each destination in order. Return after at most `SEND_SECONDS`."""
     deadline = polling.now() + SEND_SECONDS
     outcomes = [Outcome(destination) for destination in work]
     threads = [

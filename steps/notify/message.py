@@ -15,7 +15,7 @@ _CONTROL = re.compile(r"\x1b\[[0-9;]*m|[\x00-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u
 
 
 def one_line(text: object, limit: int = MAX_FIELD) -> str:
-    """Return text without line breaks and control characters, so that it cannot imitate a field of the message."""
+    """Remove line breaks and control characters from a text, so that it cannot forge another field of a message."""
     line = " ".join(_CONTROL.sub(" ", str(text)).split())
     return line if len(line) <= limit else f"{line[: limit - 3]}..."
 
@@ -48,7 +48,7 @@ class Message:
     silent: bool = False
 
     def fields(self, limit: int = MAX_FIELD) -> dict[str, str]:
-        """Return the fields that have a value, by label. The free-text fields are cut to `limit` characters."""
+        """Return the non-empty fields by label. Free-text fields are truncated to `limit` characters."""
         fields = {
             "Cluster": f"{one_line(self.cluster, 80)} (namespace {self.namespace})" if self.cluster else "",
             "Namespace": "" if self.cluster else self.namespace,

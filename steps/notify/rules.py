@@ -21,7 +21,7 @@ from steps.notify.state import Condition, State, stamp
 from steps.notify.wording import Wording
 
 REMINDER = timedelta(hours=12)
-"""Interval between reminders about an unresolved problem. It is under a day, so each failed nightly run is reported."""
+"""Interval between reminders about an open problem. It is under 24 hours so that each nightly failure is reported."""
 
 SAME_FAILURE = timedelta(minutes=15)
 """Time during which repeated failures of a runbook with the same cause are reported only once.
@@ -30,16 +30,17 @@ Scheduled runs use `REMINDER` instead.
 """
 
 PENDING, PENDING_FOR_LOCK = timedelta(minutes=10), timedelta(hours=3)
-"""Time after which a pending run is reported as stuck, in general and if it is waiting for a lock.
+"""Time after which a pending run is reported as stuck.
 
-The second limit is longer because a run that waits for approval holds its lock for up to two hours.
+The longer limit applies to runs that are waiting for a lock, because the lock's holder may wait up to two hours for
+approval.
 """
 
 STEADY = timedelta(minutes=10)
-"""Time for which a binlog archiver must run to count as recovered. Its run never ends with a success."""
+"""How long a binlog archiver must run to be considered recovered. It runs indefinitely, so it never succeeds."""
 
 LOOK_BACK = timedelta(hours=1)
-"""Overlap between sweeps, which covers clock differences and a controller that writes a run's status late."""
+"""How far each sweep overlaps the previous one, to allow for clock skew and late status updates by Argo."""
 
 
 class Rules:
@@ -69,7 +70,7 @@ class Rules:
         active = [run for run in runs if not run.finished]
         waiting = {self._approval(run) for run in active} | {self._stuck(run) for run in active}
         for key, condition in list(self.state.conditions.items()):
-            # A hook may have added a condition after the runs were listed.
+            # Keep recent conditions, because a `notify` step may have added them after the runs were listed.
             is_settled = condition.last < self._ago(timedelta(minutes=1))
             if key.startswith(("approval/", "pending/")) and key not in waiting and is_settled:
                 self._wait_ended(key, condition, runs)
@@ -99,7 +100,7 @@ class Rules:
         self.messages.append(message)
 
     def _ended(self, run: Run, failures: Sequence[Run]) -> None:
-        # Record a failure under its own key. A hook may see a run as successful before its exit handler fails.
+        # Track a run's failure separately from its success, because the exit handler can fail after a success was seen.
         seen = f"{run.id}!" if run.has_failed else run.id
         if seen in self.state.seen or run.template == TEST_TEMPLATE:
             return
@@ -110,7 +111,7 @@ class Rules:
         if run.has_failed and not only_findings:
             self._failed(run, at)
             return
-        # A success between two failures is not a recovery.
+        # Do not report a recovery if the same runbook has failed again since this run.
         later = {other.key("failed") for other in failures if other.finished > at}
         if run.key("failed") in later and not has_findings:
             return
@@ -119,7 +120,7 @@ class Rules:
             message = self.wording.incident(run)
             self._tell(self._occurred(message.key, run.cluster, at), message)
         elif not (has_recovered or has_findings or run.game_day):
-            # `notify-successes: on` skips the schedules' own runs, which have no cluster and succeed every few minutes.
+            # `notify-successes: on` excludes scheduler runs. They have no cluster and succeed every few minutes.
             wanted = self.settings.successes
             if run.runbook in wanted or run.template in wanted or ("on" in wanted and run.cluster):
                 self.messages.append(self.wording.success(run))
@@ -153,7 +154,7 @@ class Rules:
         health = run.checked_clusters
         clusters = {str(item.get("cluster")) for item in run.critical_findings} | set(health)
         if run.runbook == "check-all-clusters" and not run.has_failed:
-            # If a successful check of all clusters omits a cluster, that cluster was deleted.
+            # Also check clusters with open problems, so that the problems of deleted clusters are resolved.
             clusters |= {condition.cluster for condition in self.state.conditions.values()}
         for cluster in sorted(filter(valid_name, clusters)):
             key = f"critical/{cluster}"
@@ -162,7 +163,7 @@ class Rules:
                 continue
             findings = [item for item in run.critical_findings if item.get("cluster") == cluster]
             if not findings and health.get(cluster) == "critical":
-                # The cluster's findings were dropped from `critical-findings`, which has a size limit.
+                # The cluster is critical, but its findings were cut from the size-limited `critical-findings` output.
                 if known is not None:
                     continue
                 findings = [{"check": "health", "seen": "critical", "run": "Read the report"}]
@@ -188,7 +189,7 @@ class Rules:
     def _approval(self, run: Run) -> str:
         """Report a run that is waiting for approval. Return the key of its `Condition`, or an empty string."""
         forms = [node for node in suspended_nodes(run.workflow).values() if not _is_pause(run, node)]
-        # A game day approves its own drills.
+        # Do not request approval for the drills of a game day, which approves them itself.
         if not forms or run.game_day or run.spec.get("shutdown"):
             return ""
         return self._waiting(run, self.wording.approval(run, f"approval/{run.name}", forms[0]))
@@ -226,15 +227,15 @@ class Rules:
         what = f"The run {name} {'was deleted' if run is None else f'is now in phase {run.phase}'}."
         fields = {"cluster": condition.cluster, "at": stamp(self.now)}
         message = self.wording.message(run, key, RECOVERY, f"{title} is no longer {state}", what, **fields)
-        # The message about the failure already says that the wait is over.
+        # If the run failed, resolve the problem silently, because the failure gets its own message.
         self.messages.append(replace(message, silent=run is not None and run.has_failed))
 
 
 def _due_times(runs: Sequence[Run]) -> dict[str, str]:
-    """Return the time from which each run's result can be reported, by ID, or an empty string if it cannot.
+    """Return the time at which each run becomes due for notification, by run ID. It is empty if the run is not due.
 
-    If a game day fails, its notification covers its drills. A failed drill gets its own notification only if its game
-    day passes or is deleted.
+    The notification for a failed game day also covers its drills. A failed drill is therefore reported separately only
+    if its game day passes or is deleted.
     """
     by_name = {run.name: run for run in runs}
     due = {run.id: run.finished for run in runs}

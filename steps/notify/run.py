@@ -1,4 +1,4 @@
-"""Reads what a notification needs from a Workflow."""
+"""Extracts the information that notifications need from a Workflow."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _EXIT = re.compile(r"(?:main: )?(\w+) \(exit code (\d+)\)(?:: (.*))?", re.DOTALL
 
 
 def valid_name(text: str) -> str:
-    """Return `text` if it is a Kubernetes name, or else an empty string. Parameters can contain anything."""
+    """Return `text` if it is a valid Kubernetes name, or else an empty string. Use this for untrusted parameters."""
     return text if _NAME.fullmatch(text) else ""
 
 
@@ -127,9 +127,9 @@ class Run:
 
     @property
     def subject(self) -> str:
-        """The runbook's name, with the drill's fault and "dry run" if they apply.
+        """The run's subject: the runbook's name, followed by the drill's fault and "dry run" where applicable.
 
-        A successful run counts as a recovery only from failures with the same subject.
+        A successful run resolves only the earlier failures that have the same subject.
         """
         is_dry = self.parameters.get("dry-run", "").strip().lower() in ("true", "yes", "on", "1")
         details = ", ".join(filter(None, [valid_name(self.parameters.get("fault", "")), "dry run" if is_dry else ""]))

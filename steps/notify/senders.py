@@ -29,7 +29,10 @@ TEST_KEY = "test"
 PAGERDUTY_HOSTS = {"us": "https://events.pagerduty.com", "eu": "https://events.eu.pagerduty.com"}
 
 _MENTION = re.compile(r"(?<=@)(?=(?:everyone|here|channel|all|room)\b)|(?<=<)(?=at>|@)", re.IGNORECASE)
-"""Matches inside mentions such as `@channel`, which Apprise or a chat service would recognize even in escaped text."""
+"""Matches the position at which to break up a mention such as `@channel`.
+
+Escaping is not enough, because Apprise and chat services recognize mentions even in escaped text.
+"""
 
 _LOADING = threading.Lock()
 
@@ -82,7 +85,7 @@ class Apprise:
                 self._body(message),
                 message.title,
                 notify_type=message.level,
-                # Without a declared format, Apprise passes the text through as Markdown or HTML.
+                # Declare the body as plain text. Otherwise Apprise sends it unescaped, as if it were Markdown or HTML.
                 body_format="text",
                 log_callback=lambda entry, _plugin: notes.append(entry.message),
             )

@@ -61,7 +61,7 @@ def read_settings(kube: Kube) -> Settings:
 
 
 def parse(secret: Object | None, values: dict[str, str], name: str = NOTIFY_SECRET) -> Settings:
-    """Return the settings in the Secret, which may be absent, and in the `values` of tiphys-settings."""
+    """Parse the notification settings from the Secret, if it exists, and from the `values` in tiphys-settings."""
     if secret is None:
         return Settings(name)
     salt = str(secret["metadata"].get("uid", "")).encode()
@@ -86,13 +86,13 @@ def _lines(secret: Object, key: str) -> list[tuple[int, str]]:
     Blank lines, comments, quotes and YAML list markers are ignored.
     """
     raw = base64.b64decode((secret.get("data") or {}).get(key) or "")
-    # Windows PowerShell writes files as UTF-16.
+    # Also accept UTF-16, which Windows PowerShell uses when it writes files.
     text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", errors="replace")
     found = []
     for number, written in enumerate(text.splitlines(), 1):
         line = written.strip().removeprefix("- ").strip()
         quoted = _QUOTED.fullmatch(line)
-        # A Slack URL can contain "#channel", so a comment must follow whitespace.
+        # Treat "#" as a comment only at the start of a word, because a Slack URL can contain "#channel".
         url = quoted[2] if quoted else re.sub(r"(^|\s+)#.*", "", line)
         if url.strip():
             found.append((number, url.strip()))

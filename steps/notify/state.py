@@ -26,7 +26,7 @@ KEY = "state.json"
 
 MAX_SEEN, MAX_CONDITIONS, MAX_QUEUED = 3000, 300, 200
 MAX_BYTES = 800_000
-"""Limit for the whole state. A ConfigMap can hold 1 MiB."""
+"""Maximum size of the stored state, which must stay below the 1 MiB limit of a ConfigMap."""
 KEEP_QUEUED, KEEP_CONDITIONS = timedelta(days=7), timedelta(days=90)
 
 T = TypeVar("T")
@@ -93,7 +93,7 @@ class State:
         return json.dumps(asdict(self), ensure_ascii=False, separators=(",", ":"))
 
     def trim(self, now: datetime) -> list[Message]:
-        """Enforce the limits by removing the oldest entries, and return the messages that were dropped."""
+        """Remove the oldest entries until the state is within its limits, and return the dropped messages."""
         self.seen = dict(sorted(self.seen.items(), key=lambda item: item[1])[-MAX_SEEN:])
         recent = [item for item in self.conditions.items() if item[1].last >= stamp(now - KEEP_CONDITIONS)]
         self.conditions = dict(sorted(recent, key=lambda item: item[1].last)[-MAX_CONDITIONS:])

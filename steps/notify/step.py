@@ -1,4 +1,4 @@
-"""The steps `notify`, which reports on the run that it is part of, and `notify-test`."""
+"""The `notify` step, which sends notifications about its own run, and the `notify-test` step."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def notify(namespace: str, workflow: str) -> None:
         if not settings.destinations:
             return
         run = Run(kube.get("workflows", workflow), os.environ.get(STATUS_VARIABLE, ""))
-        # A game day reports on its drills.
+        # Skip the drills of a game day, because the game day's own notification covers them.
         if not run.game_day:
             delivery.notify(kube, settings, datetime.now(UTC), lambda rules: rules.hook(run), backlog=False)
 
@@ -63,7 +63,7 @@ def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
         advice = f"kubectl -n {namespace} create secret generic {settings.secret} --from-file={URLS_KEY}=FILE"
         text = f"The Secret {settings.secret} {problem}. Write one URL per line to a file, and run: {advice}"
         raise BadParameters(text, NotifyTestOutputs(text))
-    # Real messages cannot be sent without the state.
+    # Also test that the state ConfigMap is writable, because real notifications depend on it.
     state.update(kube, now, lambda _state: None)
     message = Wording(namespace, settings.ui, state.stamp(now)).message(
         Run({"metadata": {"name": workflow}}),

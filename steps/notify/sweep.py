@@ -1,4 +1,4 @@
-"""The sweep, a periodic pass over all runs that takes place in the pod of the `reap` step.
+"""The notification sweep, which periodically checks all runs from within the `reap` step.
 
 It sends the notifications that the runs' own `notify` steps missed, and retries failed deliveries.
 """
@@ -24,22 +24,22 @@ if TYPE_CHECKING:
     from steps.kube.client import Kube, Object
 
 LIST_SECONDS = 20.0
-"""Time for which the sweep waits for reap's cleanup to share its list of runs.
+"""How long the sweep waits for the cleanup in `reap` to share its list of runs.
 
-The sweep then lists the runs itself, which doubles the pod's memory use.
+After this time, the sweep lists the runs itself, which doubles the pod's memory use.
 """
 
 FINISH_SECONDS = 90.0
-"""Time for which reap waits for the sweep after the cleanup has ended."""
+"""How long `reap` waits for the notification sweep after its own cleanup has finished."""
 
 _PART_OF = "app.kubernetes.io/part-of"
 
 
 @contextmanager
 def sweeping(kube: Kube) -> Iterator[Callable[[list[Object]], None]]:
-    """Run the sweep in a thread while the `with` block runs, so that neither can delay or fail the other.
+    """Run the sweep in a background thread, so that it and the `with` block cannot delay or fail each other.
 
-    The heartbeat URL is requested if both the sweep and the block succeed.
+    The heartbeat URL is requested only if both succeed.
 
     Yields:
         A function with which the block shares its list of all runs.
@@ -75,9 +75,10 @@ def sweeping(kube: Kube) -> Iterator[Callable[[list[Object]], None]]:
 
 @contextmanager
 def contained() -> Iterator[None]:
-    """Log any error from the `with` block and continue.
+    """Log and suppress any exception from the `with` block.
 
-    Only the message of a `StepError` is logged. Other errors are logged by type, because they may quote a secret URL.
+    A `StepError` is logged with its message. For other exceptions only the type is logged, because the message may
+    contain a secret URL.
     """
     try:
         yield
@@ -98,7 +99,7 @@ def sweep(kube: Kube, list_runs: Callable[[], Sequence[Object]], now: datetime |
         return template is not None and _is_labelled(template)
 
     def is_ours(run: Run) -> bool:
-        # Argo may not have stored the template's spec in the status of an invalid or pending run.
+        # Fall back to the run's own spec, because an invalid or pending run may have no stored template spec.
         templates = (run.status.get("storedWorkflowTemplateSpec") or run.spec).get("templates") or []
         if TRIGGER_LABEL in run.labels or _is_labelled(run.workflow):
             return True
@@ -116,6 +117,6 @@ def _is_labelled(item: Object) -> bool:
 
 
 def _skip_history(kube: Kube, now: datetime) -> None:
-    """Reset `State.since` while notifications are off, so that turning them on again does not report the backlog."""
+    """Reset `State.since` while notifications are disabled, so that old runs are not reported once they are enabled."""
     if (kube.find("configmaps", stored.STATE_CONFIGMAP) or {}).get("data"):
         stored.update(kube, now, lambda state: setattr(state, "since", ""))

@@ -27,7 +27,7 @@ _ADVICE = {
 
 @dataclass(frozen=True)
 class Wording:
-    """Writes the messages of one namespace.
+    """Builds the notification messages for one namespace.
 
     Attributes:
         ui: Address of the Argo UI. If it is empty, messages show commands instead of links.

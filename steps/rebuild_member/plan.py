@@ -17,7 +17,7 @@ NAME = "rebuild-member"
 
 ERRANT, DIVERGENCE, UNREACHABLE = "errant-transactions", "divergence", "unreachable"
 ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE)
-"""Values of the `accept` parameter. Each allows the certain or possible loss of data that only the member has."""
+"""Valid values of the `accept` parameter. Each one permits losing some data that may exist only on the member."""
 
 SHOWN_CHARACTERS = 300
 """Maximum length of a GTID set in a message."""
@@ -108,7 +108,7 @@ def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = 
 
 
 def losses(facts: Facts) -> dict[str, str]:
-    """Describe the data that the rebuild would or might destroy. Each key is the corresponding `accept` value."""
+    """Describe the data that the rebuild may destroy, keyed by the `accept` value that permits each loss."""
     found = {}
     if facts.own_errant:
         found[ERRANT] = f"{facts.pod} has {describe_gtids(facts.own_errant)} that the group lacks"
@@ -193,8 +193,8 @@ def _quorum_refusals(facts: Facts) -> list[str]:
             f"the quorum would be at risk, because only {len(remaining)} of {topology.expected} servers would remain "
             f"ONLINE and {majority} are required: {remedy}"
         ]
-    # A server outside the group has no vote, so rebuilding it does not affect the quorum. But if most servers are
-    # unreachable, the visible group may be the outdated side of a network partition.
+    # Rebuilding a server that is outside the group does not affect the quorum.
+    # Refuse anyway if most servers are unreachable, since the visible group may be the stale side of a partition.
     if len(topology.unreachable) >= majority:
         return [
             f"{', '.join(sorted(topology.unreachable))} do not respond and are a majority of the servers, so they may "

@@ -22,16 +22,16 @@ from steps.rebuild_member.survey import held_gtids, missing_on
 
 LOOK_SECONDS = 1.0
 COMPARE_SECONDS = 60.0
-"""Time to wait until the rebuilt member and the primary have a transaction in their binary logs to compare.
+"""How long to wait for a transaction that can be compared between the rebuilt member and the primary.
 
-A cloned server starts with an empty binary log.
+There may be none at first, because a cloned server starts with an empty binary log.
 """
 
 _INSTANCES_SQL = "SELECT mysql_server_uuid, instance_name, address FROM mysql_innodb_cluster_metadata.instances"
 
 
 def stale_rows(rows: Iterable[Sequence[str]], member: Member, old_uuid: str) -> list[str]:
-    """Return the UUIDs of earlier servers in the member's pod that the cluster metadata still lists.
+    """Return the UUIDs of the pod's previous servers that are still registered in the cluster metadata.
 
     Each of `rows` holds a server's UUID, instance name and address.
     """
@@ -56,7 +56,7 @@ def wait_for_member(
     def unmet(snapshot: ClusterSnapshot) -> str:
         nonlocal replaced
         if not replaced:
-            # This snapshot may still show the old server, so only the next one counts.
+            # Even if the old claim is gone now, wait for the next snapshot, because this one may show the old server.
             replaced = volume.old_claim(kube, pod, claim_uid) is None
             return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
         if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
@@ -96,7 +96,7 @@ def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials)
 
 
 def verify(topology: Topology, pod: str, credentials: Credentials) -> MemberComparison:
-    """Check that the rebuilt member has no transactions that the primary lacks or that differ from the primary's.
+    """Verify that the rebuilt member has no errant transactions and has not diverged from the primary.
 
     The member must already have caught up.
 

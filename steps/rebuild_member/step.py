@@ -71,7 +71,7 @@ def rebuild_preflight(
     """Check that a member can be rebuilt safely, and show the plan. A dry run ends after this step."""
     accepted = parse_accepted(accept)
     kube = client.connect(namespace)
-    # An unreadable declaration could hide that the cluster needs approval.
+    # Fail if the cluster's declaration is unreadable, because it may mark the cluster as requiring approval.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
     pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
     credentials = root_credentials(kube, resource)
@@ -97,10 +97,8 @@ def rebuild_preflight(
     default=3600,
     help="Timeout in seconds for the old server to stop and for the new one to copy the data and catch up.",
 )
-@option(
-    "--claim-uid", required=True, type=UID, help="Output claim-uid of rebuild-preflight. No other claim is deleted."
-)
-@option("--errant-gtids", type=GTIDS, default=None, help="Output errant-gtids of rebuild-preflight.")
+@option("--claim-uid", required=True, type=UID, help="UID of the claim to delete, from rebuild-preflight's output.")
+@option("--errant-gtids", type=GTIDS, default=None, help="The errant-gtids output of rebuild-preflight.")
 def rebuild_member(
     namespace: str,
     cluster: str,
@@ -159,7 +157,10 @@ def _check_and_delete(
     accepted: Collection[str],
     planned: GtidSet,
 ) -> None:
-    """Repeat all checks under the lock, because an approval may be hours old. Then delete the claim and the pod."""
+    """Repeat the safety checks under the cluster lock, then delete the claim and the pod.
+
+    The checks are repeated because the run may have waited hours for approval.
+    """
 
     def read() -> Facts:
         return survey.read_facts(kube, cluster, pod, held.lock.workflow, credentials, planned)
@@ -177,6 +178,6 @@ def _check_and_delete(
     view, member = facts.topology.views.get(pod), facts.topology.member_in_pod(pod)
     old_uuid = view.own_id if view else member.id if member else ""
     held.save({"server_uuid": old_uuid, "losses": list(losses(facts).values())})
-    # Comparing binary logs can take a minute, during which the group may have changed.
+    # Check the group once more, because it may have changed during the slow comparison of binary logs.
     require_safe(replace(read(), donor_comparison=facts.donor_comparison, own_comparison=facts.own_comparison))
     volume.delete(kube, cluster, pod, claim_uid)

@@ -30,7 +30,9 @@ _RECEIVED_SQL = (
 def read_facts(
     kube: Kube, cluster: str, pod: str, workflow: str, credentials: Credentials, known: GtidSet | None = None
 ) -> Facts:
-    """Read the group, the claim and the GTID sets. `with_comparisons` adds the slower comparison of binary logs.
+    """Read the group's state, the member's volume claim and the GTID sets.
+
+    Binary logs are not compared here, because that is slow. See :func:`with_comparisons`.
 
     Args:
         known: Transactions that an earlier check found to be errant on the member.
@@ -51,7 +53,7 @@ def read_facts(
             except StepError as error:
                 silence = str(error)
             else:
-                # Known errant transactions will not arrive on the primary, so do not wait for them again.
+                # Do not wait for known errant transactions, because they will never reach the primary.
                 known = held & (known or GtidSet())
                 errant[pod] = known | missing_on(primary, held - known, credentials)
     return Facts(
@@ -62,13 +64,17 @@ def read_facts(
         claim_deleted=claim is not None and is_terminating(claim),
         leaving=[name_of(server) for server in snapshot.servers if is_terminating(server)],
         obstacles=[*_cluster_refusals(snapshot, pod, workflow), *obstacles],
-        silence=" ".join(silence.split()).partition(". ")[0],  # The driver's timeout message continues with advice.
+        # Keep only the first sentence, because the driver appends advice to its timeout message.
+        silence=" ".join(silence.split()).partition(". ")[0],
         errant=errant,
     )
 
 
 def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Facts:
-    """Add two comparisons of recent transactions to `facts`: among the possible donors, and of member and primary."""
+    """Compare recent transactions among the possible donors, and between the member and the primary.
+
+    Return `facts` with both results added.
+    """
     topology, pod = facts.topology, facts.pod
     primary = topology.primary
     if primary is None or primary.pod == pod:
@@ -76,7 +82,7 @@ def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Fact
     facts = replace(facts, donor_comparison=_compare(topology, donors(topology, pod), credentials))
     if facts.silence:
         return facts
-    # A server that has left the group, for example after an applier error, still has its binary log.
+    # Connect through the pod's address, because the binary log is readable even if the server has left the group.
     address = server_addresses(kube.servers(topology.cluster)).get(pod, "")
     own = replace(primary, id=topology.views[pod].own_id, role="", pod=pod, address=address)
     return replace(facts, own_comparison=_compare(topology, (primary, own), credentials))
@@ -103,7 +109,7 @@ def _compare(topology: Topology, members: tuple[Member, ...], credentials: Crede
 
 
 def _cluster_refusals(snapshot: ClusterSnapshot, pod: str, workflow: str) -> list[str]:
-    # A member that the operator failed to register can be rebuilt, but the others must be in the metadata.
+    # The member to rebuild may be missing from the cluster metadata, but all other members must be registered.
     pending = replace(
         snapshot.pending,
         unregistered=tuple(name for name in snapshot.pending.unregistered if name != pod),

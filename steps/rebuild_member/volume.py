@@ -49,7 +49,7 @@ def claim_refusals(kube: Kube, pod: str, claim: Object | None) -> list[str]:
 
 
 def is_in_service(kube: Kube, cluster: str, pod: str, uid: str) -> bool:
-    """Return whether the claim with the UID `uid` still has to be deleted, or is still held by the member's pod."""
+    """Return whether the claim with the UID `uid` is not yet marked for deletion, or is still used by its pod."""
     claim = old_claim(kube, pod, uid)
     return claim is not None and (not is_terminating(claim) or _holder(kube, cluster, pod, uid) is not None)
 
@@ -58,11 +58,12 @@ def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
     """Delete the claim with the UID `uid`, then the pod that holds it. SIGTERM is deferred until both are deleted."""
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     try:
-        with suppress(NotFound, Conflict):  # The claim has already been removed or replaced.
+        with suppress(NotFound, Conflict):  # Ignore a claim that has already been removed or replaced.
             kube.delete("persistentvolumeclaims", claim_of(pod), uid=uid)
             log("member-claim-deleted", claim=claim_of(pod), uid=uid)
         if (holder := _holder(kube, cluster, pod, uid)) is not None:
-            with suppress(NotFound, Conflict):  # A replacement pod cannot start on a deleted claim.
+            # If the pod is already gone or replaced, do nothing, because a new pod cannot mount a deleted claim.
+            with suppress(NotFound, Conflict):
                 kube.delete("pods", pod, uid=holder["metadata"]["uid"])
                 log("member-pod-deleted", pod=pod)
     finally:
@@ -78,12 +79,14 @@ def unfinished_message(cluster: str, pod: str) -> str:
 
 
 def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    """Log a warning if the run that left `lock` ended between the deletions of the claim and the pod.
+    """Log a warning if the run that left `lock` deleted the claim but ended before it deleted the pod.
 
-    This function does not delete the pod, because the run was stopped or refused and the member may now be the primary.
+    The pod is not deleted here, because that run was stopped or refused and the member may since have become the
+    primary.
     """
     pod, uid = (str(lock.previous_state.get(key) or "") for key in ("member", "claim_uid"))
-    if not pod.rpartition("-")[2].isdecimal():  # The lock was edited.
+    # Ignore an invalid pod name, which means that the lock was edited manually.
+    if not pod.rpartition("-")[2].isdecimal():
         return
     claim = old_claim(kube, pod, uid)
     if claim is not None and is_terminating(claim) and _holder(kube, cluster, pod, uid) is not None:
@@ -91,9 +94,9 @@ def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
 
 
 def _holder(kube: Kube, cluster: str, pod: str, uid: str) -> Object | None:
-    """Return the member's pod if it keeps the old claim from being removed, and is not being deleted."""
+    """Return the member's pod if it still uses the old claim and is not terminating, or None otherwise."""
     found = next((server for server in kube.servers(cluster) if name_of(server) == pod), None)
     if found is None or is_terminating(found) or not found["spec"].get("nodeName"):
         return None
-    # Read the claim after the pod. If the old claim still exists, this pod cannot be using its replacement.
+    # Read the claim after the pod. If the old claim still exists now, the pod cannot have mounted a new one.
     return found if old_claim(kube, pod, uid) is not None else None

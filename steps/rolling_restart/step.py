@@ -1,4 +1,4 @@
-"""The rolling-restart step, which restarts each server once. The primary becomes a secondary and restarts last."""
+"""The rolling-restart step, which restarts each server once. The primary is demoted and then restarted last."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ WIDTH = 80
 """Maximum width of the summary, in columns."""
 
 AHEAD_SECONDS = 60
-"""Tolerance for a `since` time in the future. A run rounds its start time up, and node clocks differ slightly."""
+"""How far `since` may be in the future, to allow for clock skew and for start times that were rounded up."""
 
 MOMENT = Text("a time such as 2026-11-21T19:30:00Z", "0-9TZ:.+-", 35, first="0-9", last="0-9Z", form="time")
 
@@ -98,7 +98,7 @@ class RunSummary:
         return self.impact
 
     def complete(self) -> None:
-        """Mark the servers that an interrupted attempt had stopped as restarted. Call this after the last restart."""
+        """Record the servers that an interrupted attempt had stopped as restarted, once all restarts are done."""
         if self.resumed:
             self.before += tuple(pod for pod in self.plan.order if pod not in self.done_now)
 
@@ -106,7 +106,7 @@ class RunSummary:
         """Log an event, and record it if it completes a restart or a switch."""
         if self.writes is not None and progress.kind in ("restarting", "switching"):
             with self.writes.during(SWITCH if progress.kind == "switching" else progress.pod):
-                pass  # This only marks the start of the phase, which lasts until the next phase starts.
+                pass  # The block is empty because a phase lasts until the next phase starts.
         progress.write_log()
         if progress.kind in ("restarted", "switched"):
             self.events.append(progress)
@@ -257,7 +257,8 @@ def _restart_and_measure(
     try:
         restart(kube, cluster, credentials, options, workflow=workflow, on_progress=run.record, stop_reason=stop_reason)
     except StepError as error:
-        # Skip the measurement if the step is being terminated. If it fails, report the restart's error instead.
+        # Finish the measurement unless the step is being terminated.
+        # Ignore measurement errors, so that they do not hide why the restart failed.
         if run.writes is not None and not isinstance(error, Temporary) and not stop_reason():
             with suppress(StepError):
                 run.measure()
@@ -328,7 +329,7 @@ def parse_time(text: str | None) -> datetime | None:
 
 
 def require_past(time: datetime | None, now: datetime) -> datetime | None:
-    """Return the `since` time. Raise BadParameters if it is in the future, because no member would be skipped."""
+    """Return the `since` time. Raise BadParameters if it is in the future, which would restart every member again."""
     if time is not None and time > now + timedelta(seconds=AHEAD_SECONDS):
         raise BadParameters(
             f"since: {format_time(time)} is in the future, so every server would be restarted. The current time is "
@@ -345,7 +346,7 @@ def format_time(time: datetime) -> str:
 def _outputs(kube: Kube, credentials: Credentials, run: RunSummary, summary: str = "") -> RollingRestartOutputs:
     try:
         primary = read_cluster(kube, run.cluster, credentials).topology.primary
-    except StepError:  # The other outputs of a failed run are still useful without the primary.
+    except StepError:  # Return the other outputs even if the primary cannot be determined.
         primary = None
     lines = summary or run.summary()
     impact = run.impact

@@ -118,8 +118,8 @@ def scale_cluster(
     if any(action.kind in MEMBER_ACTIONS for action in scale_plan.actions):
         scale_plan = replace(scale_plan, refusals=(*before.pending.reasons(), *scale_plan.refusals))
     lock = cluster_lock.read(before.cluster)
-    # Also refuse if another runbook in the same workflow holds the lock.
-    # Releasing that lock would discard the other runbook's rollback state.
+    # Refuse even if the lock belongs to another runbook in the same workflow.
+    # Taking over and releasing such a lock would discard that runbook's rollback state.
     if lock is not None and interrupted_run(before.cluster, workflow, NAME) is None:
         scale_plan = replace(scale_plan, refusals=(locked_message(cluster, lock), *scale_plan.refusals))
     _log_plan(scale_plan, cluster)
@@ -157,7 +157,8 @@ def _locked(kube: Kube, cluster: str, workflow: str, *, expires_after: float) ->
         with hold_lock(kube, cluster, owner, NAME, expires_after=expires_after):
             yield
     except BaseException:
-        if not workflow:  # A retry cannot resume a run that has a generated name, and there is nothing to roll back.
+        # Outside a workflow, release the lock now, because the run cannot be resumed and has nothing to roll back.
+        if not workflow:
             cluster_lock.try_to_release(kube, cluster, owner)
         raise
 
@@ -248,7 +249,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
 
 
 def _require_count(snapshot: ClusterSnapshot, action: Action) -> None:
-    """Raise StepError if another client has changed the instance count, because the action would never complete."""
+    """Raise StepError if another client has changed the instance count that `action` is waiting for."""
     spec = snapshot.cluster["spec"]
     field, count = "spec.instances", spec.get("instances")
     if action.kind == "set-routers":
@@ -265,7 +266,7 @@ def _require_count(snapshot: ClusterSnapshot, action: Action) -> None:
 
 
 def _copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
-    """Enable partial_revokes on a new member if the primary has it, so that both interpret grants the same way."""
+    """Enable `partial_revokes` on a new member if it is enabled on the primary, so that grants behave the same."""
     primary, added = topology.primary, topology.member_in_pod(pod)
     if primary and added and partial_revokes.is_enabled(primary.address, credentials):
         partial_revokes.enable(added.address, credentials)
@@ -279,7 +280,8 @@ def _check_again(kube: Kube, cluster: str, credentials: Credentials, action: Act
     if refusals := [*snapshot.pending.reasons(), *new_plan.refusals]:
         raise Refused(f"{cluster}: stopped before the action '{action}': {'; '.join(refusals)}.")
     for new_action in new_plan.actions:
-        if new_action.kind == "move-primary":  # After a failover, the server to remove is now the primary.
+        # If a failover promoted the server that is about to be removed, switch the primary first.
+        if new_action.kind == "move-primary":
             move_primary(kube, cluster, new_action.pod, credentials)
 
 

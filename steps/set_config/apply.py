@@ -171,7 +171,7 @@ def _set(connection: Any, scope: str, variable: SavedVariable) -> None:
     except mysql.connector.Error as error:
         if variable.value or error.errno != WRONG_VALUE:
             raise
-        # The server reports NULL as an empty string, and some variables cannot be set to NULL or to ''.
+        # The server rejected the empty value, which may stand for NULL, so restore the default instead.
         query(connection, f"{sql}DEFAULT")
 
 

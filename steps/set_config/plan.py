@@ -43,7 +43,10 @@ class MemberSettings:
         return is_kept and self.runs_with(one)
 
     def runs_with(self, one: Setting) -> bool:
-        """Return whether the member is running with a setting. A default that was set at run time is not recognized."""
+        """Return whether a setting is currently in effect on the member.
+
+        A request for DEFAULT matches only the compiled-in default, not a variable that was set to DEFAULT at run time.
+        """
         if one.is_default:
             return self.sources.get(one.name) == COMPILED
         return one.name in self.settings and has_value(one.name, one.written, self.settings)
@@ -75,7 +78,7 @@ class Plan:
 
     @property
     def missing(self) -> dict[str, list[Setting]]:
-        """The settings that each member lacks, by pod name. Members that lack none are omitted."""
+        """The requested settings that are not yet applied, by pod name. Members that need no change are omitted."""
         by_pod = {state.pod: [setting for setting in self.requested if not state.has(setting)] for state in self.states}
         return {pod: settings for pod, settings in by_pod.items() if settings}
 

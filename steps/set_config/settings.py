@@ -116,7 +116,7 @@ FORBIDDEN: dict[str, str] = {
         ),
         _INFORMATIONAL,
     ),
-    # See common_gr_options in cluster_controller.py of the MySQL operator 9.1.0-2.2.2.
+    # The operator sets this in `common_gr_options` (cluster_controller.py, operator 9.1.0-2.2.2).
     "group_replication_exit_state_action": "the operator sets it to ABORT_SERVER whenever a server joins the group, so "
     "that a failed member's container restarts and the operator can rejoin it",
     "disabled_storage_engines": "changing it would allow tables that the group cannot replicate",
@@ -132,7 +132,7 @@ ONLY: dict[str, tuple[frozenset[str], str]] = {
     "replica_preserve_commit_order": (frozenset({"ON", "1"}), "members would commit in different orders"),
     "default_storage_engine": (frozenset({"INNODB"}), "a group replicates InnoDB tables only"),
 }
-"""Settings that have only a few safe values in a group. Each entry has the safe values in uppercase and a reason."""
+"""Settings that have only a few safe values in a group, each with those values (in uppercase) and the reason."""
 
 _RESERVED_REASONS = {
     re.compile(".*(plugin|keyring|component).*"): "it controls which code the server loads",
@@ -154,7 +154,7 @@ RISKY: dict[str, str] = {
     "group_replication_consistency": "it determines how stale reads on a secondary can be, and how long writes wait",
     "transaction_isolation": "SERIALIZABLE is not supported in multi-primary mode",
 }
-"""Settings that may be changed, with the warning to show for each."""
+"""Settings that are allowed but produce a warning, with the text of each warning."""
 
 
 @dataclass(frozen=True)
@@ -219,7 +219,8 @@ def forbidden(settings: Sequence[Setting]) -> list[str]:
     """Return a refusal message for each setting that set-config must not change."""
     refusals = []
     for setting in settings:
-        name = setting.name.replace("slave", "replica")  # Both spellings name the same variable.
+        # Treat the old "slave" names as aliases of the "replica" names.
+        name = setting.name.replace("slave", "replica")
         short_name = name.rpartition(".")[2]  # The name without a component prefix.
         if RESERVED_VARIABLES.fullmatch(name) or RESERVED_VARIABLES.fullmatch(short_name):
             reasons = (

@@ -104,7 +104,8 @@ def set_config(
     try:
         config_survey = inspect_config(kube, snapshot, credentials, requested)
     except StepError as error:
-        if guards:  # A dry run cannot show a plan if a member or the ConfigMap is missing.
+        # If a member or the ConfigMap is missing, a dry run has no plan, so report only the failed safety checks.
+        if guards:
             raise Refused.because([*guards, *forbidden(requested or [])]) from error
         raise
     if config_survey.plan.restarts and not (allow_outage or resumed or config_survey.refusals):
@@ -119,7 +120,7 @@ def set_config(
         else None
     )
     if planned is not None and (guards or config_survey.refusals):
-        planned = replace(planned, changed="")  # A refused run changes nothing.
+        planned = replace(planned, changed="")  # Report no changed settings, because the run is refused.
     if guards:
         raise Refused.because([*guards, *forbidden(requested or [])], planned)
     if config_survey.refusals:
@@ -142,7 +143,7 @@ def set_config(
                 kube, cluster, workflow, credentials, config_survey.plan, before, member_timeout_seconds, stop_reason
             )
         except Temporary:
-            raise  # The retry resumes this run, or the exit handler rolls it back.
+            raise  # Do not roll back here. Either a retry resumes this run or the exit handler rolls it back.
         except StepError as error:
             error.args = (f"{error} {_undo_after_failure(kube, cluster, held, before, credentials)}",)
             raise
@@ -152,7 +153,7 @@ def set_config(
 
 def refusals(snapshot: ClusterSnapshot, workflow: str) -> list[str]:
     """Return the reasons not to start now. Settings apply to all members, so all must be ONLINE."""
-    # The cluster's size matters only if the plan has a restart.
+    # Skip the cluster size check here. It is done later, and only if the plan requires a restart.
     return reasons_not_to_restart(snapshot, allow_outage=True) + lock_refusals(snapshot.cluster, workflow)
 
 
@@ -181,7 +182,7 @@ def _apply(
     cluster_config.write(kube, cluster, before.wrote, [before.files])
     pods = plan.restarts
     # Apply dynamic settings first, so that a rejected value is detected before any restart.
-    # Persist them only after the restarts, because a bad persisted value cannot be reset while the server is down.
+    # Persist the settings only after the restarts, since a bad persisted value cannot be reset on a stopped server.
     _set_dynamic(kube, cluster, credentials, plan, before, persist=not pods)
     if not pods:
         return []

@@ -126,7 +126,7 @@ def inspect_config(
 
 
 def not_by_default(requested: Sequence[Setting], operator_files: Mapping[str, str]) -> list[str]:
-    """Return a refusal for each DEFAULT that the operator's option files would override."""
+    """Return a refusal for each `name=DEFAULT` setting that the operator's option files would override."""
     return [
         (
             f"{setting.name}=DEFAULT: {operator_files[setting.name]} in the cluster's ConfigMap sets it, so the "

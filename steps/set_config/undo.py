@@ -47,7 +47,7 @@ class SavedConfig:
     servers: Mapping[str, str]
 
     def values(self) -> dict[str, Any]:
-        """Return the state in the form in which the lock stores it."""
+        """Serialize the saved state for storage in the cluster lock."""
         return asdict(self)
 
     @classmethod
@@ -121,7 +121,7 @@ def _on_each_member(
     before: SavedConfig,
     action: Callable[[Any, tuple[SavedVariable, ...]], Any],
 ) -> dict[str, Any]:
-    """Run an action on every member, and return the results by pod name. Failures are raised after all were tried."""
+    """Run an action on every member and return the results by pod name. Raise errors only after trying all members."""
     addresses = server_addresses(kube.servers(cluster))
     instances = int(kube.cluster(cluster)["spec"].get("instances", 1))
     results, failures = {}, []
@@ -160,7 +160,7 @@ def _differing_pods(kube: Kube, cluster: str, user: Credentials, before: SavedCo
 
 
 def _accepted(saved: SavedVariable, current: SavedVariable, files: StoredConfig) -> bool:
-    """Return whether a static variable has its previous value, or the value that was stored before the change."""
+    """Return whether a static variable matches its previous runtime value or its previously configured value."""
     written = saved.persisted or settings_of(files.config_map).get(saved.name, saved.value)
     return same_value(current.value, saved.value) or same_value(current.value, written)
 
@@ -194,7 +194,8 @@ def _now(connection: Any, saved: Sequence[SavedVariable]) -> list[SavedVariable]
 def undo_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
     """Roll back an interrupted run of set-config, and return a description of each change.
 
-    If the lock is only in the journal and not on the cluster, the run has changed nothing.
+    Do nothing if the lock was recorded in the journal but never set on the InnoDBCluster, because the run has then
+    changed nothing.
     """
     resource = kube.find("innodbclusters", cluster)
     if resource is None or read_annotation(resource) != lock:

@@ -38,7 +38,7 @@ VALUE_SQL = "SELECT variable_value FROM performance_schema.global_variables WHER
 SOURCE_SQL = "SELECT variable_source FROM performance_schema.variables_info WHERE variable_name = %s"
 
 RESERVE = 20
-"""Number of connections or prepared statements that a lowered limit must leave free above the peak usage."""
+"""Headroom that a lowered limit on connections or prepared statements must leave above the peak usage."""
 _STATUS = "SELECT variable_name, variable_value FROM performance_schema.global_status WHERE variable_name IN "
 USED = {
     "max_connections": f"{_STATUS}('Max_used_connections', 'Threads_connected')",
@@ -130,7 +130,7 @@ def _check(connection: Any, setting: Setting) -> Answer:
 
 
 def _refusal(connection: Any, setting: Setting) -> mysql.connector.Error | None:
-    """Return the error that setting a variable to its current value or default would raise. Nothing is changed."""
+    """Return the error that the server would give if a variable were set to its current or default value."""
     value = "DEFAULT" if setting.is_default else f"@@GLOBAL.{quoted(setting.name)}"
     try:
         query(connection, f"SET GLOBAL {quoted(setting.name)} = {value}, SESSION sql_mode = '{NO_MODE}'")
@@ -149,13 +149,13 @@ def _not_in_a_session(connection: Any, setting: Setting) -> str:
         query(connection, f"SET SESSION {name} = %s", [typed(connection, setting.name, setting.value)])
         query(connection, f"SET SESSION {name} = DEFAULT")
     except mysql.connector.Error as error:
-        # Other errors mean that the variable is global-only (1229) or access is denied. The value may still be valid.
+        # Refuse only for an invalid value. Errors such as global-only (1229) or access denied do not rule it out.
         return f"{setting.name}={setting.written}: {error.msg}" if error.errno in NO_VALUE else ""
     return ""
 
 
 def _too_few(connection: Any, setting: Setting, now: str) -> str:
-    """Return a refusal if a limit is too low for the current usage. The server would accept it and reject clients."""
+    """Return a refusal if a new limit is too low for the current usage, because it would lock clients out."""
     if setting.name not in USED or not isinstance(setting.value, int) or not now.isdigit():
         return ""
     is_unlimited = setting.name == "max_user_connections" and setting.value == 0
@@ -193,7 +193,7 @@ def _out_of_range(connection: Any, setting: Setting, now: str) -> str:
         return ""
     if isinstance(setting.value, str) or (kind == "Integer" and isinstance(setting.value, float)):
         return f"{setting.name}={setting.written}: expected {'a whole number' if kind == 'Integer' else 'a number'}"
-    # Component variables always report a range of 0 to 0.
+    # Skip the range check if the bounds are equal, because component variables always report 0 to 0.
     if kind == "Integer" and low and high and low != high and not int(low) <= setting.value <= int(high):
         return f"{setting.name}={setting.written} is out of range: expected {low} to {high}"
     if kind == "Integer" and isinstance(setting.value, int):
@@ -227,7 +227,7 @@ def _older_kind(connection: Any, name: str) -> Kind:
             return Kind("Boolean")
         low, high = query(connection, OLDER_RANGE_SQL, [name])[0]
         return Kind("Integer" if isinstance(value, int) else "Numeric", str(low), str(high))
-    # The server does not list the values of an enumeration. Only a string variable can be empty or numeric.
+    # MySQL 8 does not report which variables are enumerations, so assume one unless the value is empty or numeric.
     return Kind("Enumeration" if value and not str(value).isdigit() else "String")
 
 

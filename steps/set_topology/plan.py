@@ -9,7 +9,7 @@ from enum import StrEnum
 from steps.mysql.topology import Topology
 
 OPEN_SECONDS = 10
-"""Transactions that have been open for at least this long are reported."""
+"""Minimum age at which an open transaction is reported as a finding."""
 INCREMENT = 7
 """Group Replication's default auto_increment_increment in multi-primary mode. Larger groups get a higher value."""
 
@@ -45,7 +45,7 @@ class Finding:
 
 
 ACCEPTABLE = ("tables-without-key", "cascading-foreign-keys", "serializable-sessions", "open-transactions")
-"""Findings that may be accepted. The affected writes fail with an error, so none is silently lost."""
+"""Findings that the user may accept, because they make writes fail with an error rather than lose data."""
 
 
 @dataclass(frozen=True)

@@ -24,7 +24,7 @@ LEFT_SQL = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'tiphys
 def write_through(
     kube: Kube, cluster: str, topology: Topology, credentials: Credentials, workflow: str, seconds: float
 ) -> dict[str, str]:
-    """Write a row through each ready Router. Return the pod of the server that accepted it, by Router pod.
+    """Write a row through each ready Router, and return a map from each Router's pod to the server pod it wrote to.
 
     The test table is created on one member and dropped afterwards.
 
@@ -45,7 +45,8 @@ def write_through(
     writers = {}
     first = primaries[0]
     with session(first.address, SERVER_PORT, credentials, what=first.pod) as connection:
-        # An earlier attempt may have left rows. A DELETE would stop the applier of a member that lacks one of them.
+        # Drop the table to clear any rows from an earlier attempt.
+        # DELETE is unsafe, because it would stop the applier on a member that is missing one of the rows.
         query(connection, f"DROP TABLE IF EXISTS {TABLE}")
         for statement in CREATE:
             query(connection, statement)
@@ -79,7 +80,7 @@ def _write(address: str, credentials: Credentials, row: str, pods: dict[str, str
                     query(connection, f"INSERT IGNORE INTO {TABLE} VALUES (%s)", (row,))
                     return server
                 reason = f"it routes to server {server}, which does not accept writes"
-        except StepError as error:  # For example, the table has not been replicated to that member yet.
+        except StepError as error:  # Retry, because the table may not have been replicated to that member yet.
             reason = str(error)
     raise TimedOut(
         f"Router {router} does not accept writes: {reason}. Check its log (kubectl logs {router}), or delete its pod "

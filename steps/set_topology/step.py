@@ -114,8 +114,7 @@ def set_topology(
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
-    # Do not wait for the operator when switching to single-primary mode.
-    # The operator never completes its pending operations in multi-primary mode.
+    # Skip the wait for the operator's pending work when leaving multi-primary mode, in which that work never completes.
     is_multi = target is Mode.MULTI
     snapshot = (
         read_settled_cluster(kube, cluster, credentials) if is_multi else read_cluster(kube, cluster, credentials)
@@ -166,7 +165,7 @@ def set_topology(
     try:
         to_multi(kube, cluster, credentials, new_record, timeout_seconds)
     except Temporary:
-        raise  # The annotation stays on the cluster, so the retry can resume.
+        raise  # Leave the multi-primary annotation in place, so that a retry can resume the switch.
     except StepError as error:
         error.args = (f"{error} {_undo_after_failure(kube, cluster, credentials, new_record, timeout_seconds)}",)
         raise

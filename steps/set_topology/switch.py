@@ -39,7 +39,7 @@ def to_multi(
     # Keep values that an interrupted attempt already saved, because they are the original settings.
     note = replace(note, numbers={**previous, **note.numbers})
     multi_primary.write(kube, cluster, note)
-    # Set the auto-increment variables before the switch, because Group Replication overrides only default values.
+    # Set the auto-increment variables before the switch. Group Replication would override them if left at the default.
     _set_auto_increment(group.topology, credentials, numbers)
     if group.mode is not Mode.MULTI:
         _switch_mode(_reachable_member(group.topology), credentials, TO_MULTI, (), seconds)
@@ -93,7 +93,7 @@ def choose(topology: Topology, credentials: Credentials, preferred: str) -> Memb
     if match is not None:
         return match
     first = _reachable_member(topology)
-    # Routers send no clients to a member that is missing from the metadata.
+    # Prefer members that are registered in the cluster metadata, because Routers ignore all others.
     registered = registered_servers(first, credentials, 5.0)
     online = [member for member in online if member.id in registered] or online
     return choose_primary(online, election_weights(topology, credentials), applier_queues(first, credentials)) or first
@@ -132,7 +132,7 @@ def _wait(kube: Kube, cluster: str, credentials: Credentials, mode: Mode, primar
 
 
 def missing(topology: Topology, mode: Mode, primary: str = "") -> str:
-    """Return why the members do not all report the given mode yet, or an empty string if they do."""
+    """Return why the switch to the given mode is not complete yet, or an empty string if it is."""
     if not topology.members:
         return f"there is {topology.summary()}"
     if mode is Mode.SINGLE:

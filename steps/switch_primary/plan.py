@@ -114,7 +114,7 @@ def choose(topology: Topology, candidates: Sequence[Candidate], to: str | None) 
         Refused: The requested member is not ONLINE, or no member is eligible.
     """
     old = topology.primary
-    assert old is not None  # refusals() has already checked that there is a primary.
+    assert old is not None  # `refusals` has already checked that there is a primary.
     if to is not None and to == old.pod:
         return Choice(old, old, f"{to} is already the primary")
     chosen = _requested_candidate(topology, candidates, to) if to is not None else _best_candidate(candidates)

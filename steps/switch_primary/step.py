@@ -153,9 +153,9 @@ def switch_primary(
                 "other runbook.",
                 outputs,
             )
-        held.keep()  # clean_up releases the lock, and fails the run if it cannot.
+        held.keep()  # Leave the lock to `clean_up`, which fails the run if it cannot release it.
     try:
-        # The test clients of an interrupted attempt may have left rows behind.
+        # After an interrupted attempt, also delete any rows that its test clients left behind.
         traces.clean_up(kube, cluster, credentials, workflow, rows=interrupted is not None)
     except StepError as error:
         raise StepError(
@@ -347,7 +347,7 @@ def _outputs_after_failure(
 
 
 def _outputs_unchanged(topology: Topology, new: str, summary: str) -> SwitchPrimaryOutputs:
-    """Return the outputs of a run that changed nothing. `new` is the member that is or would be the primary."""
+    """Return the outputs of a run that made no changes. `new` is the pod that was chosen as the primary."""
     return SwitchPrimaryOutputs(
         old_primary=topology.primary.pod if topology.primary else "",
         new_primary=new,

@@ -45,7 +45,7 @@ class Operator:
     def newest(self) -> Version:
         """The newest MySQL version that the operator supports."""
         version = parse(self.tag)
-        assert version is not None  # The tag has already been validated against _TAG.
+        assert version is not None  # The tag matched `_TAG`, so it starts with a valid version.
         return version
 
 
@@ -53,7 +53,7 @@ def read_operator(kube: Kube, cluster: Object, servers: Sequence[Object]) -> Ope
     """Return the operator's version from the most reliable source that can be read, or None if there is none."""
     try:
         deployments = kube.everywhere("deployments", f"metadata.name={DEPLOYMENT}")
-    except StepError as error:  # An installation may not grant this cluster-wide permission.
+    except StepError as error:  # The cluster-wide permission to list Deployments is optional.
         log("operator-read-failed", why=str(error))
         deployments = []
     return next(_candidates(deployments, cluster, servers), None)
@@ -65,8 +65,8 @@ def _candidates(deployments: Sequence[Object], cluster: Object, servers: Sequenc
         for deployment in deployments
         if (tag := _tag(deployment["spec"]["template"]["spec"], DEPLOYMENT))
     ]
-    # If there are several operators, we cannot tell which of them manages this cluster.
-    # Assume the newest operator, because an operator rejects unsupported versions anyway.
+    # With several operators, it is unknown which one manages this cluster, so assume the newest.
+    # A wrong guess is harmless, because an operator rejects MySQL versions that it does not support.
     yield from sorted(running, key=lambda operator: operator.newest, reverse=True)
     for pod in sorted(servers, key=lambda server: str(server["metadata"].get("creationTimestamp") or ""), reverse=True):
         if tag := _tag(pod["spec"], SIDECAR):

@@ -120,7 +120,7 @@ class Plan:
         if self.refusals:
             lines += ["Dry run, nothing was changed. It would be refused:"] if dry_run else ["The upgrade is refused:"]
             lines += numbered(self.refusals)
-            if path.refused:  # An unsupported upgrade path has no plan.
+            if path.refused:  # There are no steps to list if the upgrade path is unsupported.
                 return "\n".join(lines)
         elif self.is_done:
             lines.append("Nothing to do: every server, Router and image is already at that version.")

@@ -106,7 +106,8 @@ def preflight(
         StepError: The servers cannot be queried, so no plan can be made.
     """
     snapshot = read_settled_cluster(kube, cluster, credentials)
-    reasons = reasons_not_to_restart(snapshot, allow_outage=True)  # The cluster size is checked below.
+    # Pass `allow_outage=True` to skip the cluster size check, which is done separately below.
+    reasons = reasons_not_to_restart(snapshot, allow_outage=True)
     reasons += lock_refusals(snapshot.cluster, workflow)
     if request.measure and not snapshot.ready_routers:
         reasons.append(
@@ -179,7 +180,7 @@ def _previous_version(kube: Kube, snapshot: ClusterSnapshot, target: Version) ->
 
 
 def _backup(cluster: str, namespace: str, request: UpgradeRequest, backups: Catalog | str | None) -> tuple[str, str]:
-    """Return (description, "") if a recent enough backup exists or none is required, and otherwise ("", reason)."""
+    """Check for a recent backup, and return a (description, refusal) pair in which one item is empty."""
     if request.backup_max_age is None or backups is None:
         return "not required (backup-max-age=0)", ""
     limit = _hours(request.backup_max_age)

@@ -29,7 +29,7 @@ def sync_refusals(cluster: Object, target: str) -> list[str]:
 
 
 def git_change(cluster: Object, target: str) -> str:
-    """Log and return the manifest change to make in Git, or return "" if no GitOps tool manages the cluster."""
+    """Log and return the change that the user must make in Git. Return "" if no GitOps tool manages the cluster."""
     spec: dict[str, Any] = {"version": target}
     if (cluster["spec"].get("router") or {}).get("version") is not None:
         spec["router"] = {"version": target}

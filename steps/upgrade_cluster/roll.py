@@ -97,7 +97,8 @@ class RollingUpgrade:
             unrecoverable=self._unrecoverable,
         )
         self.verify()
-        # The caller resumes rolling updates next, which would apply a reverted image to every server.
+        # Check spec.version once more before the caller resumes rolling updates.
+        # If the version had been reverted, the StatefulSet would roll the old image out to every server.
         self._require_version()
 
     def _require_version(self) -> None:
@@ -129,7 +130,7 @@ class RollingUpgrade:
     def _router_versions(self, snapshot: ClusterSnapshot) -> dict[str, str]:
         """Return the versions that the Routers registered in the cluster metadata, by pod name."""
         primary = snapshot.topology.primary
-        assert primary is not None  # verify() has already checked that there is a primary.
+        assert primary is not None  # `verify` has already checked that there is a primary.
         addresses = {str(pod["status"].get("podIP")): name_of(pod) for pod in snapshot.routers}
         try:
             with session(primary.address, SERVER_PORT, self.credentials, what=primary.pod) as connection:

@@ -141,7 +141,7 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
     changes += _delete_broken(kube, read_cluster(kube, cluster, credentials), old)
     changes += _restore_servers(kube, cluster, credentials, lock, old)
     wait_for_routers(kube, cluster, credentials, router or old, seconds=ROUTERS_SECONDS)
-    # Resume rolling updates only after all pods are up to date, because the StatefulSet replaces outdated pods.
+    # Resume rolling updates last. Otherwise the StatefulSet would replace the outdated pods in its own order.
     resume_updates(kube, cluster)
     log("upgrade-rolled-back", cluster=cluster, version=old)
     return changes
@@ -204,7 +204,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
 
     goal, deadline = f"{cluster}: all members are ONLINE", now() + MEMBER_SECONDS
     snapshot = wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
-    # The restart replaces only pods whose UID matches. "-" matches none, so pods with the old version are skipped.
+    # Skip pods that already run the old version by giving them the placeholder UID "-", which matches no pod.
     identities = {
         name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else "-"
         for pod in snapshot.servers
@@ -216,7 +216,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
         kube,
         cluster,
         credentials,
-        # A cluster of one or two servers can only be upgraded with `allow-outage`, which also covers the rollback.
+        # Allow an outage. If the cluster has fewer than three servers, the user already allowed one for the upgrade.
         RestartOptions(method=Method.POD, original_identities=identities, allow_outage=True),
         workflow=lock.workflow,
     )

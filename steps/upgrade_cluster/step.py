@@ -165,8 +165,8 @@ def check_upgrade(
             accepted=finding.name in request.accepted,
         )
     summary = plan.describe(dry_run=dry_run)
-    # If the run continues, the upgrade step reports the required Git change instead. Reporting it here would be too
-    # early, because the user must not make that change if the pre-upgrade backup fails.
+    # Report the required Git change here only if the run ends after this step.
+    # A run that continues reports the Git change later, because it must not be made if the pre-upgrade backup fails.
     ends_here = dry_run or bool(plan.refusals)
     change = git_change(resource, version) if ends_here and not (plan.is_done or plan.path.refused) else ""
     if plan.refusals:
@@ -228,7 +228,7 @@ def upgrade_cluster(
     change = git_change(resource, version)
 
     def failed_outputs() -> UpgradeClusterOutputs:
-        """Return the outputs of a failed upgrade. They ask for a Git change only if a server runs the new version."""
+        """Return the outputs of a failed upgrade. Include the Git change only if a server runs the new version."""
         outputs = _outputs(kube, credentials, run)
         return replace(outputs, git_change=change) if version in outputs.version.split(",") else outputs
 
@@ -255,7 +255,7 @@ def upgrade_cluster(
     )
     with hold_lock(kube, cluster, workflow, NAME, state=state, expires_after=2 * 3600) as held:
         if failed := state.get(FAILED):
-            # The upgrade had failed, and the run was interrupted during the rollback.
+            # An earlier attempt failed to upgrade and was interrupted during its rollback, so finish the rollback.
             held.keep()
             outcome = try_rollback(kube, cluster, held.lock)
             _release_lock(kube, cluster, workflow, outcome)
@@ -271,7 +271,8 @@ def upgrade_cluster(
         except Temporary:
             raise
         except StepError as error:
-            held.keep()  # The exit handler needs the lock, unless a completed rollback has already released it.
+            # Keep the lock for the exit handler. This has no effect if a completed rollback has already released it.
+            held.keep()
             error.outputs = error.outputs or failed_outputs()
             raise
     outputs = replace(_outputs(kube, credentials, run), git_change=change)
@@ -297,7 +298,7 @@ def _upgrade_or_roll_back(
 ) -> None:
     """Run the upgrade. After a failure, roll back while the test clients are still writing.
 
-    If the step has been told to stop, the rollback is left to the exit handler.
+    If the step is being terminated, the rollback is left to the exit handler.
     """
     try:
         roll.run()
@@ -337,7 +338,7 @@ def _lock_state(plan: Plan, snapshot: ClusterSnapshot) -> dict[str, Any]:
     """Return the state that is needed to resume the upgrade or to roll it back."""
     target = str(plan.path.target)
     servers = {
-        # The restart replaces only pods whose UID matches. "-" matches none, so upgraded servers are skipped.
+        # Skip servers that are already upgraded by giving them the placeholder UID "-", which matches no pod.
         name_of(pod): server_instance(pod).uid if name_of(pod) in plan.order else "-"
         for pod in snapshot.servers
     }

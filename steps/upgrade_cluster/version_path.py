@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 LTS = ((8, 0), (8, 4), (9, 7))
-"""Long-term support series. 8.0, a bugfix series since 8.0.34, follows the same rules."""
+"""The long-term support (LTS) series. 8.0 is included because it has received only bug fixes since 8.0.34."""
 OLDEST = (8, 0)
 
 

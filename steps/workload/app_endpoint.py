@@ -27,7 +27,7 @@ class AppUrl(Text):
         text = str(value)
         if text == NONE:
             return text
-        # Check this first, because the other error messages quote the value and could reveal a password.
+        # Check for credentials first, because the other error messages quote the URL and could reveal a password.
         if "@" in text:
             self.fail("the URL must not contain credentials; remove the part before the @", param, ctx)
         text = super().convert(text, param, ctx)

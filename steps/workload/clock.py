@@ -11,7 +11,7 @@ BEAT_SECONDS = 0.02
 """Interval between heartbeats."""
 
 STALL_SECONDS = 0.25
-"""A heartbeat that is delayed by more than this counts as a stall, during which nothing was measured."""
+"""Heartbeat delay above which the measuring process is considered to have stalled."""
 
 
 class Clock:

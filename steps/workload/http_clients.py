@@ -130,7 +130,7 @@ class HttpClients(threading.Thread):
             for task in unfinished:
                 task.cancel()
             await asyncio.gather(*unfinished, return_exceptions=True)
-            # Tasks that completed before the cancellation took effect are already in `requests`.
+            # Record only the cancelled tasks as unanswered. Tasks that finished in time are already in `requests`.
             self._unanswered = [Request(start, None) for task, start in unfinished.items() if task.cancelled()]
 
     def _finish_task(self, pending: dict[asyncio.Task[None], float], task: asyncio.Task[None]) -> None:
@@ -217,9 +217,9 @@ def _session(app_endpoint: AppEndpoint, answer_seconds: float) -> Any:
     )
     return aiohttp.ClientSession(
         connector=connector,
-        # By default aiohttp rounds timeouts of 5 s or more up to a whole second, which could accept a 5.9 s response.
+        # Disable aiohttp's rounding of timeouts up to a whole second, which could turn a 5 s timeout into 5.9 s.
         timeout=aiohttp.ClientTimeout(total=answer_seconds, ceil_threshold=math.inf),
-        # Treat every request as a first visit. Do not decompress, keep cookies or use a proxy from the environment.
+        # Keep the requests independent and cheap: no cookies, no decompression and no proxy from the environment.
         auto_decompress=False,
         cookie_jar=aiohttp.DummyCookieJar(),
         headers={"User-Agent": f"tiphys-drill/{version('tiphys')}"},

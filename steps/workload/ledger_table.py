@@ -17,9 +17,9 @@ from steps.mysql.connection import query, quoted
 from steps.workload.write_clients import CREATE
 
 _KEPT = -1
-"""Client number of the marker row that protects a run's rows from cleanup."""
+"""Reserved client number for the marker row that protects a run's rows from cleanup."""
 _DIVERGED = 1
-"""Attempt number that the marker row uses to record that a run's rows differ between members."""
+"""Value of `attempt` in a marker row, which flags a run whose rows differ between members."""
 _MISSING = (1049, 1146)
 """MySQL error numbers for an unknown schema and an unknown table."""
 _LOCK, _LOCK_SECONDS = "tiphys.ledger", 20
@@ -47,7 +47,7 @@ def prepare(connection: Any, run: str) -> None:
 
 
 def clear(connection: Any, run: str) -> int:
-    """Remove a run's rows and return their count. A ledger that holds evidence of diverged members is unchanged."""
+    """Remove a run's rows and return how many were removed. Do nothing if the ledger has evidence of divergence."""
     with _exclusive(connection):
         rows = 0 if _has_evidence(connection) else _row_counts(connection).get(run, 0)
         if rows:
@@ -78,7 +78,7 @@ def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
 
 
 def keep(connection: Any, run: str) -> None:
-    """Protect a run's rows from cleanup, by excluding the run from the result of `runs()`."""
+    """Mark a run's rows to be kept. Cleanups skip them, because `runs()` no longer lists the run."""
     query(connection, f"INSERT IGNORE INTO tiphys.ledger VALUES (%s, {_KEPT}, 0)", (run,))
 
 
@@ -89,7 +89,7 @@ def keep_as_evidence(connection: Any, run: str) -> None:
 
 
 def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
-    """Return this server's row count and checksum for each table and run that is kept as evidence."""
+    """Return this server's row count and checksum for each run that is kept as evidence, by table and run."""
     import mysql.connector
 
     tables = (
@@ -106,13 +106,13 @@ def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
             for run, rows, checksum in query(connection, sql):
                 found[f"tiphys.{name}", str(run)] = int(rows), int(checksum)
         except mysql.connector.Error as error:
-            if error.errno not in _MISSING:  # A cleanup may drop the ledger table at any time.
+            if error.errno not in _MISSING:  # Ignore a missing table, because a concurrent cleanup may have dropped it.
                 raise
     return found
 
 
 def runs(connection: Any) -> list[str]:
-    """Return the runs that have rows and are not marked to be kept."""
+    """Return the names of the runs that have rows in the ledger, except those marked to be kept."""
     sql = f"SELECT run FROM tiphys.ledger GROUP BY run HAVING MIN(client) <> {_KEPT}"
     return [str(row[0]) for row in query(connection, sql)]
 
@@ -144,7 +144,7 @@ def _row_counts(connection: Any) -> dict[str, int]:
 
 
 def _drop_if_only(connection: Any, runs: Collection[str]) -> bool:
-    """Drop the ledger unless it has rows of other runs, and the schema if it is then empty."""
+    """Drop the ledger table if all its rows belong to `runs`. Also drop the schema if no tables remain."""
     with _write_lock(connection, "tiphys.ledger"):
         if _row_counts(connection).keys() - set(runs):
             return False
@@ -156,12 +156,13 @@ def _drop_if_only(connection: Any, runs: Collection[str]) -> bool:
 
 
 def _rebuild_without(connection: Any, runs: Collection[str]) -> None:
-    """Replace the ledger by a copy that has only the rows of other runs."""
+    """Replace the ledger table with a copy that omits the rows of `runs`."""
     query(connection, _DROP_WORK_TABLES)
-    _create(connection)  # RENAME TABLE would stop the applier of a member that lacks the table.
+    # Make sure that every member has the table, because RENAME TABLE would stop the applier of a member without it.
+    _create(connection)
     query(connection, "CREATE TABLE tiphys.ledger_new LIKE tiphys.ledger")
     with _write_lock(connection, "tiphys.ledger", "tiphys.ledger_new"):
-        # One transaction per client stays far below the group's transaction size limit.
+        # Copy each client's rows in a separate transaction, to stay below the group's transaction size limit.
         copy = "INSERT INTO tiphys.ledger_new SELECT * FROM tiphys.ledger WHERE run = %s AND client = %s"
         for run, client in query(connection, "SELECT DISTINCT run, client FROM tiphys.ledger"):
             if run not in runs:
@@ -183,7 +184,7 @@ def _exclusive(connection: Any) -> Iterator[None]:
 
 @contextmanager
 def _write_lock(connection: Any, *tables: str) -> Iterator[None]:
-    """Block clients, so that no write is acknowledged and then dropped with the table."""
+    """Lock the tables against writes, so that an acknowledged write cannot be lost when a table is dropped."""
     query(connection, f"LOCK TABLES {', '.join(f'{table} WRITE' for table in tables)}")
     with _finally(connection, "UNLOCK TABLES"):
         yield
@@ -196,5 +197,6 @@ def _finally(connection: Any, release: str) -> Iterator[None]:
     try:
         yield
     finally:
-        with suppress(mysql.connector.Error):  # The server releases the locks if the connection is lost.
+        # Ignore errors, because the server releases the locks itself if the connection is lost.
+        with suppress(mysql.connector.Error):
             query(connection, release)

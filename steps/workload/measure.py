@@ -90,7 +90,7 @@ class MeasuredImpact:
 
     @property
     def lost(self) -> int | None:
-        """Number of acknowledged writes that a member lacks. None if none were found but the check was incomplete."""
+        """Number of acknowledged writes missing on any member. None if the check found none but was incomplete."""
         is_complete = not self.verification.unchecked and not self.partial
         return len(self.verification.lost) if self.verification.lost or is_complete else None
 
@@ -184,7 +184,7 @@ class WorkloadMeasurement:
             Temporary: The cluster has no primary.
         """
         self._on_primary(prepare=True)
-        # With Python's default thread switch interval of 5 ms, the client threads would delay each other.
+        # Shorten Python's thread switch interval. At the default 5 ms, the client threads delay each other.
         self._switch_interval = sys.getswitchinterval()
         sys.setswitchinterval(0.001)
         self._heartbeat.start()
@@ -319,7 +319,7 @@ class WorkloadMeasurement:
         try:
             self._on_primary(prepare=False)
         except StepError as error:
-            # The rows are harmless. The exit handler or reap removes them once the cluster has a primary again.
+            # Only log the error. The exit handler or `reap` removes the rows once the cluster has a primary again.
             log("ledger-not-cleared", cluster=self._cluster, why=str(error))
 
     def _on_primary(self, *, prepare: bool) -> None:

@@ -10,7 +10,7 @@ from steps.workload.attempts import Attempt, Outcome
 STEADY_LIMIT_SECONDS = 20.0
 """Extra time, on top of `steady-seconds`, to wait for a steady state."""
 ANSWERING_SECONDS = 1.0
-"""A client that receives no response for longer than this is not steady, even if no attempt has failed."""
+"""Maximum time that a client may go without a response and still be considered steady."""
 
 
 def steady_since(clients: Sequence[Sequence[Attempt]], now: float) -> float | None:

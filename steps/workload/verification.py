@@ -27,7 +27,7 @@ CATCH_UP_SECONDS = 60
 FIND_SECONDS = 60.0
 """Timeout for finding a primary."""
 CLEANUP_CATCH_UP_SECONDS = 5
-"""Timeout for members to catch up before a cleanup compares rows. It is short to avoid delaying other cleanups."""
+"""Timeout for members to catch up before a cleanup compares their rows. It is short so that other cleanups can run."""
 REREAD_SECONDS = 0.5
 """Delay before re-reading members whose rows differ, because a secondary may commit just before the primary."""
 
@@ -75,7 +75,7 @@ class Verification:
         lost: Acknowledged writes that are missing on the primary, or on another ONLINE member that has caught up.
         in_doubt: Number of writes whose outcome the client does not know.
         in_doubt_present: Number of in-doubt writes that are present on the primary.
-        refused_present: Number of refused writes that are present anyway. Above 0, a refusal did not prove a rollback.
+        refused_present: Number of refused writes that are present anyway. This should be 0.
         unchecked: Descriptions of the members that could not be checked.
         diverged: Writes, acknowledged or not, that are present on only some of the members that have caught up.
     """
@@ -196,9 +196,9 @@ def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> V
 def clear_unless_diverged(
     kube: Kube, cluster: str, credentials: Credentials, primary: Any, runs: Collection[str]
 ) -> list[str]:
-    """Remove the rows of `runs` unless the members disagree about them, and return the runs that were cleared.
+    """Remove the ledger rows of `runs` unless they differ between members, and return the runs that were cleared.
 
-    Use this for runs that may have ended without `verify`. `primary` is a connection to the primary.
+    Use this for runs that may have ended without calling `verify`. `primary` is a connection to the primary.
 
     Raises:
         Temporary: The primary became unavailable.
@@ -221,7 +221,7 @@ def _read_and_keep_evidence(
     suspects = {(write.client, write.sequence) for write in _disagreements(ids_by_pod)}
     if not suspects:
         return copies, ids_by_pod, []
-    # An in-doubt write may commit while the members are being read. A second read then finds it on all members.
+    # Read the members again, because an in-doubt write may have committed while they were being read.
     time.sleep(REREAD_SECONDS)
     copies, ids_again = _read_members(topology, credentials, run, seconds)
     diverged = [write for write in _disagreements(ids_again) if (write.client, write.sequence) in suspects]

@@ -133,7 +133,7 @@ class Client(threading.Thread):
         self._stopped.set()
 
     def finish(self, timeout: float) -> ClientRecord:
-        """Wait up to `timeout` seconds and return the record. A pending attempt is recorded as in doubt."""
+        """Wait up to `timeout` seconds for the client to stop, and return its record. A pending attempt is in doubt."""
         self.join(max(0.0, timeout))
         under_way = self._under_way
         if self.is_alive() and under_way is not None:
@@ -173,7 +173,7 @@ class Client(threading.Thread):
             unanswered = self._connection if late else None
             if late:
                 self._connection = None
-            # Reconnect after any error. A read-only error, for example, means that another server is the primary.
+            # Reconnect after any error. For example, a read-only error means that the primary has moved.
             self._drop()
         end = self._clock()
         self.record.attempts.append(Attempt(sequence, start, end, outcome, code, self._server, connected))
@@ -224,7 +224,7 @@ class Client(threading.Thread):
 
 
 def _was_closed(connection: Any) -> bool:
-    """Return whether the peer has closed the idle connection. The outcome of a write on it would be unknown."""
+    """Return whether the peer has closed an idle connection, so that the client can reconnect before it writes."""
     readable, _, _ = select.select([connection._socket.sock], [], [], 0)
     return bool(readable)
 
