@@ -32,7 +32,9 @@ class Access:
     authority: Path | None = None
 
     def headers(self) -> dict[str, str]:
-        """Return the Authorization header. The token file is reread each time because the kubelet renews it hourly.
+        """Return the Authorization header.
+
+        The token file is reread on every call, because the kubelet renews the token every hour.
 
         Raises:
             FileNotFoundError: The token file does not exist.
@@ -45,7 +47,7 @@ class Access:
         if self.authority is None:
             return None
         context = ssl.create_default_context(cafile=str(self.authority))
-        # Python 3.13 and later require CA certificates to have a key usage extension, which many cluster CAs lack.
+        # Disable strict verification (the default since Python 3.13), which rejects CAs without a key usage extension.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         return context
 

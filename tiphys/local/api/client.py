@@ -30,7 +30,7 @@ from tiphys.local.api.registry import by_plural
 log = logging.getLogger(__name__)
 
 CONNECT_SECONDS = 10.0
-"""Timeout for retrying a failed connection, for example while the API server restarts."""
+"""How long to keep retrying a failed connection, for example while the API server restarts."""
 
 
 class Kube:
@@ -63,7 +63,7 @@ class Kube:
         return cls(connection.url, connection.token, connection.authority)
 
     async def __aenter__(self) -> Kube:
-        # The session has no total timeout, because watches are long-lived and other requests set their own.
+        # The session has no total timeout because watches are long-lived. Other requests set their own timeouts.
         connector = aiohttp.TCPConnector(limit=0, ssl=self._access.tls() or True)
         self._session = aiohttp.ClientSession(
             timeout=aiohttp.ClientTimeout(total=None, sock_connect=5), connector=connector
@@ -113,7 +113,7 @@ class Kube:
         query = _query(labelSelector=labels, fieldSelector=fields)
         page = await self._call("GET", kind.path(namespace), query=query)
         for item in page["items"]:
-            # Kubernetes omits apiVersion and kind from list items, but callers need them.
+            # Add `apiVersion` and `kind`, which Kubernetes omits from list items.
             item.setdefault("apiVersion", kind.api_version)
             item.setdefault("kind", kind.kind)
         return page
@@ -281,7 +281,7 @@ class Kube:
             ) as response:
                 if response.status >= 400:
                     raise await _error(response)
-                # Avoid readline(), which rejects lines longer than its buffer. A Workflow can be several megabytes.
+                # Split the lines manually, because a large Workflow would exceed the buffer limit of `readline()`.
                 remainder = b""
                 async for chunk in response.content.iter_any():
                     *lines, remainder = (remainder + chunk).split(b"\n")

@@ -102,7 +102,7 @@ class Informer:
                 return
             change = "MODIFIED" if old else "ADDED"
             if old and old["metadata"]["uid"] != obj["metadata"]["uid"]:
-                # The object was deleted and recreated while the watch was down, so report both changes.
+                # The object was deleted and recreated while the watch was down, so report DELETED and then ADDED.
                 self._notify("DELETED", old)
                 change = "ADDED"
             self.objects[key] = obj
@@ -132,7 +132,7 @@ class WorkQueue:
         self._changed = asyncio.Event()
 
     def add(self, key: Key) -> None:
-        """Enqueue a key. If the key is being processed, it is enqueued again when processing ends."""
+        """Enqueue a key. If a worker is already processing the key, it is enqueued after the worker finishes."""
         if key in self._busy:
             self._repeat.add(key)
         elif key not in self._queued:
@@ -189,7 +189,9 @@ Handler = Callable[[Key], Awaitable[float | None]]
 
 
 async def reconcile_loop(queue: WorkQueue, handler: Handler, workers: int = 4) -> None:
-    """Process the queue until cancelled. If the handler raises, log the exception and retry the key later.
+    """Process the queue until cancelled.
+
+    If the handler raises an exception, the exception is logged and the key is retried later.
 
     Up to `workers` distinct keys are processed concurrently.
     """

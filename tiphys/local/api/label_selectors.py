@@ -9,7 +9,10 @@ Object = Mapping[str, Any]
 
 
 def selects(selector: Object | None, labels: Mapping[str, str]) -> bool:
-    """Return whether a LabelSelector matches `labels`. None matches nothing, and an empty selector matches all."""
+    """Return whether a LabelSelector matches `labels`.
+
+    An empty selector matches everything, and a selector of None matches nothing.
+    """
     if selector is None:
         return False
     labels_match = all(labels.get(key) == value for key, value in (selector.get("matchLabels") or {}).items())

@@ -26,15 +26,18 @@ log = logging.getLogger(__name__)
 SECRET = "tiphys-s3"
 
 UPLOAD_TIMEOUT = 300.0
-"""Timeout in seconds for retrying a transfer while S3 is unavailable."""
+"""How long to keep retrying a transfer while S3 is unavailable, in seconds."""
 
 DOWNLOAD_TIMEOUT = 20.0
-"""Retry timeout for an input artifact, in seconds. It is short because the kubelet retries the download."""
+"""Timeout in seconds for downloading an input artifact.
+
+It is short because the kubelet retries a failed download.
+"""
 
 _RETRY_INTERVAL = 0.5
 
 Tell = Callable[[str], None]
-"""Callback that receives one status message if a transfer has to wait for S3."""
+"""Callback that is called once, with a status message, if a transfer has to wait for S3."""
 
 
 class ArtifactError(Exception):
@@ -82,7 +85,10 @@ def _client(store: ArtifactStore) -> Any:
 
 
 def log_only(sentence: str) -> None:
-    """Discard a status message. This is the default callback, because the wait is already logged."""
+    """Ignore a status message.
+
+    This is the default `report` callback. The transfer already logs that it is waiting for S3.
+    """
 
 
 async def _with_retries(subject: str, operation: Callable[[], None], timeout: float, report: Tell) -> None:

@@ -1,7 +1,7 @@
 """The columns that `kubectl get` prints after NAME, by plural resource name.
 
-A column is written as ``Name=value`` or ``Name=value:type``. A leading ``*`` limits it to ``-o wide``. The value is a
-dotted path into the object, or the name of a function in `tiphys.local.apiserver.cells`.
+A column is written as ``Name=value`` or ``Name=value:type``. A column with a leading ``*`` is shown only with ``-o
+wide``. The value is a dotted path into the object, or the name of a function in `tiphys.local.apiserver.cells`.
 """
 
 from __future__ import annotations

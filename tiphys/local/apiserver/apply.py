@@ -66,7 +66,7 @@ def server_side_apply(
     if own_entry is not None:
         still_owned = set().union(*owned.values()) | fields
         previous_fields = from_fields_v1(own_entry.get("fieldsV1") or {})
-        # Remove the shortest paths first, so that a list item is removed while it still contains its merge key.
+        # Remove short paths first, because a list item cannot be found once its merge key has been removed.
         for path in sorted(previous_fields - fields - IDENTITY, key=len):
             if not any(other[: len(path)] == path for other in still_owned):
                 remove_at(merged, path)
@@ -101,7 +101,7 @@ def _resolve_conflicts(
     others: list[tuple[str, set[Path]]],
     force: bool,
 ) -> None:
-    """Take ownership of conflicting fields if `force` is set. Otherwise, raise a 409 error that lists them."""
+    """Take ownership of conflicting fields if `force` is set, or raise a 409 error that lists the conflicts."""
     conflicts: list[tuple[str, Path]] = []
     for manager, paths in others:
         for path in sorted(fields & paths):

@@ -166,7 +166,7 @@ def _set(target: dict[str, Any], **values: Any) -> None:
 
 
 def _dicts(items: object) -> list[dict[str, Any]]:
-    """Return the dicts in a list. Malformed items are skipped here and reported by validation."""
+    """Return the items of a list that are dicts. Other items are skipped, because validation reports them later."""
     return [item for item in items if isinstance(item, dict)] if isinstance(items, list) else []
 
 

@@ -105,7 +105,10 @@ def resources(group_name: str, version: str) -> dict[str, Any] | None:
 
 @cache
 def aggregated(core: bool) -> dict[str, Any]:
-    """Return the aggregated discovery document that newer clients request: for /api if `core` is set, else /apis."""
+    """Return the aggregated discovery document that newer clients request.
+
+    The document describes `/api` if `core` is true, and `/apis` otherwise.
+    """
     items = []
     for name, version in [("", "v1")] if core else _group_versions():
         kinds = [kind for kind in KINDS if kind.group == name]

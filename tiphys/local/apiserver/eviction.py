@@ -58,7 +58,7 @@ def evict(lifecycle: Lifecycle, namespace: str, name: str, options: DeleteOption
 
 
 def _is_exempt(pod: dict[str, Any]) -> bool:
-    """Return whether a pod can be evicted regardless of budgets because it is finished, pending or terminating."""
+    """Return whether a pod is exempt from disruption budgets. Finished, pending and terminating pods are exempt."""
     phase = (pod.get("status") or {}).get("phase")
     return phase in ("Succeeded", "Failed", "Pending") or bool(pod["metadata"].get("deletionTimestamp"))
 
@@ -80,8 +80,9 @@ def _budget_of(lifecycle: Lifecycle, pod: Record) -> Record | None:
 def _consumes_budget(pod: dict[str, Any], budget: dict[str, Any]) -> bool:
     """Return whether evicting the pod uses one of the budget's allowed disruptions.
 
-    A pod that is not ready does not count as healthy. Evicting it does not use a disruption if the policy is
-    AlwaysAllow, or if the policy is IfHealthyBudget (the default) and the budget is met without the pod.
+    Evicting a ready pod always does. For an unready pod, it depends on `unhealthyPodEvictionPolicy`. With
+    `AlwaysAllow`, no disruption is used. With `IfHealthyBudget` (the default), a disruption is used only if the budget
+    has too few healthy pods.
     """
     conditions = (pod.get("status") or {}).get("conditions") or []
     if any(item.get("type") == "Ready" and item.get("status") == "True" for item in conditions):
@@ -94,7 +95,10 @@ def _consumes_budget(pod: dict[str, Any], budget: dict[str, Any]) -> bool:
 
 
 def _spend_disruption(lifecycle: Lifecycle, record: Record, pod: str, dry: bool) -> None:
-    """Decrement the budget's allowed disruptions now, because the controller sees the deletion only later."""
+    """Decrement the budget's allowed disruptions.
+
+    This cannot be left to the disruption controller, which observes the pod's deletion only after a delay.
+    """
     budget = copy_of(record)
     name, status = budget["metadata"]["name"], budget.setdefault("status", {})
     generation = int(budget["metadata"].get("generation") or 0)

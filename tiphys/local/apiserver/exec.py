@@ -77,14 +77,14 @@ def _launch(home: Path, pod: dict[str, Any], container: str, argv: list[str]) ->
 
 
 class _Terminal:
-    """The server side of a pseudoterminal."""
+    """The master side of a pseudoterminal."""
 
     def __init__(self) -> None:
         self.master, self.slave = pty.openpty()
         os.set_blocking(self.master, False)
 
     def make_controlling(self) -> None:
-        """Make this the controlling terminal of the new process. This method runs in the child."""
+        """Make this terminal the controlling terminal of the calling process. This method runs in the forked child."""
         die_with_parent()
         os.setsid()
         fcntl.ioctl(0, termios.TIOCSCTTY, 0)
@@ -137,7 +137,7 @@ async def _run(socket: web.WebSocketResponse, launch: Launch, stdin: bool, tty: 
         await asyncio.wait([exited, incoming], return_when=asyncio.FIRST_COMPLETED)
         if not exited.done():
             await _terminate(process)
-        # A background child can keep the pipes open indefinitely. The command's own output is already buffered.
+        # Wait only briefly for the remaining output, because a background process can keep the pipes open forever.
         await asyncio.wait(outgoing, timeout=1.0)
         return _outcome(await exited)
     finally:
@@ -197,7 +197,7 @@ async def _from_terminal(socket: web.WebSocketResponse, master: int) -> None:
                     return
                 await socket.send_bytes(bytes([STDOUT]) + data)
     except OSError:
-        return  # EIO means that the last process on the terminal has exited.
+        return  # Reading fails with EIO once the last process on the terminal has exited.
     finally:
         loop.remove_reader(master)
 
@@ -218,7 +218,7 @@ async def _terminate(process: asyncio.subprocess.Process) -> None:
 def _outcome(code: int) -> dict[str, Any]:
     if code == 0:
         return {"metadata": {}, "status": "Success"}
-    exit_code = code if code > 0 else 128 - code  # Shell convention for termination by a signal.
+    exit_code = code if code > 0 else 128 - code  # Like a shell, report death by signal N as exit code 128 + N.
     failed = _failure(f"command terminated with non-zero exit code: exit status {exit_code}", "NonZeroExitCode")
     failed["details"] = {"causes": [{"reason": "ExitCode", "message": str(exit_code)}]}
     return failed

@@ -17,9 +17,10 @@ IDENTITY = {("f:apiVersion",), ("f:kind",), ("f:metadata",), ("f:metadata", "f:n
 
 
 def fields_of(obj: dict[str, Any], keyed: bool) -> set[Path]:
-    """Return the fields that an applied object sets, excluding the fields that identify the object.
+    """Return the fields that an applied object sets, excluding identifying fields such as its name.
 
-    If `keyed` is true, as for built-in kinds, lists are split by merge key. Lists in custom resources are atomic.
+    If `keyed` is true, each item of a list with a merge key is a separate field. This applies only to built-in kinds,
+    because lists in custom resources are atomic.
     """
     return {path for path in _leaves(obj, (), "", keyed) if path not in IDENTITY}
 

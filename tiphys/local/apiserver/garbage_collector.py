@@ -97,7 +97,7 @@ class GarbageCollector:
         except ApiError as error:
             log.warning("garbage-collection-failed", extra={"object": "/".join(key), "error": str(error)})
         except Exception:
-            # One malformed object must not crash the server.
+            # Log the error and continue, so that one malformed object cannot crash the server.
             log.exception("garbage-collection-failed", extra={"object": "/".join(key)})
 
     def _collect(self, kind: Kind, record: Record) -> None:
@@ -126,7 +126,7 @@ class GarbageCollector:
     def _owner_exists(self, owner: dict[str, Any], meta: dict[str, Any]) -> bool:
         kind = owner_kind(owner)
         if kind is None:
-            return True  # The kind is not served here, so assume that the owner exists.
+            return True  # An owner of an unknown kind cannot be looked up, so assume that it exists.
         found = self._store.by_uid(owner["uid"])
         if found is None:
             return False
@@ -141,7 +141,10 @@ class GarbageCollector:
         return bool(meta.get("deletionTimestamp")) and FOREGROUND in (meta.get("finalizers") or [])
 
     def _finalize_owner(self, kind: Kind, record: Record) -> None:
-        """Process an owner's orphan and foregroundDeletion finalizers, and remove each finalizer when it is done."""
+        """Handle the `orphan` and `foregroundDeletion` finalizers of an owner that is being deleted.
+
+        Each finalizer is removed once the owner's dependents have been orphaned or deleted.
+        """
         meta = record.obj["metadata"]
         dependants = self._store.dependants(meta["uid"])
         finished: set[str] = set()

@@ -107,7 +107,7 @@ def _apply_defaults(schema: dict[str, Any], value: dict[str, Any]) -> None:
 
 def _schema_errors(schema: dict[str, Any], value: Any, path: str) -> list[Cause]:
     type_name = schema["type"]
-    has_valid_type = type(value) in _TYPES[type_name]  # isinstance() would accept a bool as an integer.
+    has_valid_type = type(value) in _TYPES[type_name]  # Avoid isinstance(), which accepts a bool as an int.
     if not has_valid_type:
         actual = next((name for name, types in _TYPES.items() if type(value) in types), type(value).__name__)
         return [Cause(path, "FieldValueTypeInvalid", f'Invalid value: "{actual}": {path} must be of type {type_name}')]

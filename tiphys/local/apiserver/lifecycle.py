@@ -67,7 +67,7 @@ class Lifecycle:
             while self.store.get(kind, namespace, meta["name"]):
                 meta["name"] = name_from(meta["generateName"])
         stamp_new(kind, obj)
-        if kind.status and kind.plural != "nodes":  # A kubelet includes the status when it registers a node.
+        if kind.status and kind.plural != "nodes":  # Keep a Node's status, which the kubelet sets on creation.
             obj.pop("status", None)
         defaults.apply(kind, obj)
         causes = metadata_errors(kind, {"name": None, **meta}) + validation.validation_errors(kind, obj)
@@ -205,7 +205,7 @@ def _check_shape(kind: Kind, obj: dict[str, Any]) -> None:
 
 
 def _check_identity(kind: Kind, namespace: str | None, name: str | None, obj: dict[str, Any]) -> dict[str, Any]:
-    """Fill in the object's type, namespace and name from the URL, and reject values that contradict it."""
+    """Fill in the object's type, namespace and name from the request URL. Reject an object that conflicts with it."""
     for field, expected in (("apiVersion", kind.api_version), ("kind", kind.kind)):
         actual = obj.setdefault(field, expected)
         if actual != expected:
@@ -226,7 +226,7 @@ def _check_identity(kind: Kind, namespace: str | None, name: str | None, obj: di
 
 
 def _grace(kind: Kind, obj: dict[str, Any], requested: int | None) -> int:
-    """Return the deletion grace period in seconds. It applies only to scheduled pods that have not finished."""
+    """Return the deletion grace period in seconds. Only scheduled, unfinished pods have a grace period."""
     if kind.plural != "pods":
         return 0
     spec, phase = obj.get("spec") or {}, (obj.get("status") or {}).get("phase")

@@ -24,7 +24,10 @@ WRITE_SECONDS = 30.0
 
 
 def selection(request: web.Request, target: Target) -> Predicate | None:
-    """Return a predicate for a request's selectors and the name in its path, or None if all objects match."""
+    """Return a predicate that matches objects against a request's selectors and the object name in its URL.
+
+    Return None if the request selects all objects.
+    """
     checks = [
         labels_match(request.query.get("labelSelector", "")),
         fields_match(target.kind, request.query.get("fieldSelector", "")),
@@ -77,7 +80,7 @@ async def watch(request: web.Request, target: Target, store: Store, hub: WatchHu
         raise bad_request(f"invalid resource version {start_version!r}: expected a number returned by this server")
     seconds = whole_number(request, "timeoutSeconds") or DEFAULT_WATCH_SECONDS
     initial = is_true(request, "sendInitialEvents")
-    # There is no await between here and the subscription, so no change can be missed.
+    # Do not await anything until the subscription has been created, or a change could be missed.
     backlog: list[bytes] = []
     if start_version in ("", "0") or initial:
         records = store.list_records(kind, target.namespace)
@@ -108,7 +111,7 @@ async def watch(request: web.Request, target: Target, store: Store, hub: WatchHu
                 if text:
                     await _write(response, text)
             elif send_bookmarks:
-                # Nothing has changed since `version` was read, so the client is up to date as of that version.
+                # Nothing has changed since `version` was read, so it is safe to send that version as a bookmark.
                 await _write(response, bookmark(kind, version))
         if subscription.overrun:
             too_slow = ApiError(410, "Expired", "the watch fell too far behind; list again")
@@ -116,7 +119,7 @@ async def watch(request: web.Request, target: Target, store: Store, hub: WatchHu
         with suppress(ConnectionError):
             await response.write_eof()
     except (ConnectionError, TimeoutError):
-        pass  # The client disconnected or stopped reading, and will reconnect.
+        pass  # The client disconnected or stopped reading. It can start a new watch.
     finally:
         hub.end(subscription)
     return response

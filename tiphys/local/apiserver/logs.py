@@ -37,7 +37,7 @@ async def handle_log(request: web.Request, target: Target, store: Store, home: P
     follow = is_true(request, "follow") and not previous
     tail, limit = whole_number(request, "tailLines"), whole_number(request, "limitBytes")
     status = status_of(pod, container)
-    # During a back-off, the previous container is the one that has just exited. Its file has not been renamed yet.
+    # During a back-off, the previous run's log has not been renamed yet, so read the current log file instead.
     backing_off = "waiting" in (status.get("state") or {}) and bool(status.get("lastState"))
     path = log_file(home, pod, container, previous and not backing_off)
     try:
@@ -52,7 +52,7 @@ async def handle_log(request: web.Request, target: Target, store: Store, home: P
             await response.prepare(request)
             remaining = limit if limit is not None else -1
             while remaining:
-                # Check before reading, so that output written just before the container exits is still sent.
+                # Check whether the container has exited before reading the log, so that its final output is not lost.
                 ended = not follow or _has_ended(store, pod["metadata"]["uid"], container, file, path)
                 sent = False
                 while remaining and (data := file.read(_CHUNK_SIZE if remaining < 0 else min(remaining, _CHUNK_SIZE))):
@@ -78,7 +78,7 @@ def _missing_log_error(pod: str, container: str, previous: bool, status: dict[st
 
 
 def _start_of_tail(file: BinaryIO, lines: int) -> int:
-    """Return the offset at which the last `lines` lines begin, reading from the end."""
+    """Return the offset at which the last `lines` lines of a file begin. The file is scanned backwards."""
     offset = file.seek(0, os.SEEK_END)
     if lines == 0:
         return offset
@@ -88,7 +88,7 @@ def _start_of_tail(file: BinaryIO, lines: int) -> int:
         offset -= step
         file.seek(offset)
         block = file.read(step)
-        # A trailing newline ends the last line and does not start a new one.
+        # Ignore the newline at the end of the file, so that it is not counted as the start of another line.
         body = block[:-1] if not tail and block.endswith(b"\n") else block
         tail = block
         count = body.count(b"\n")
@@ -102,7 +102,7 @@ def _start_of_tail(file: BinaryIO, lines: int) -> int:
 
 
 def _has_ended(store: Store, uid: str, container: str, file: BinaryIO, path: Path) -> bool:
-    """Return whether an open log is complete because its container has terminated, restarted or been deleted."""
+    """Return whether a log will receive no more output, because its container has exited, restarted or been deleted."""
     found = store.by_uid(uid)
     if found is None:
         return True

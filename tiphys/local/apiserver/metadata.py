@@ -66,7 +66,8 @@ def carry_over(kind: Kind, old: dict[str, Any], new: dict[str, Any], *, strict_u
 
     Args:
         new: The replacement, which is modified in place.
-        strict_uid: Whether a UID mismatch is a validation error, as for a patch, instead of a failed precondition.
+        strict_uid: Whether to report a UID mismatch as a validation error (422) instead of a conflict (409). Patch
+            requests set this.
 
     Raises:
         ApiError: 409 or 422 if the replacement has a different UID or an outdated resource version.

@@ -125,7 +125,7 @@ def _read(message: str, data: bytes, path: str) -> dict[str, Any]:
     for number, _, value in _fields(data):
         field = fields.get(number)
         if field is None:
-            # Go encodes an empty message for every unset struct, such as a zero time or an empty status.
+            # Skip unknown fields that are empty, because Go encodes an empty message for every unset struct.
             if value in (b"", 0) or not _has_content(value):
                 continue
             raise _unsupported(f"field number {number} of {path}")
@@ -154,7 +154,7 @@ def _value(field: _Field, value: Any, path: str) -> Any:
 
 
 def _has_content(value: Any) -> bool:
-    """Return whether the value of an unknown field contains anything other than empty messages, strings or zeros."""
+    """Return whether an unknown field contains data. Zeros, empty strings and empty messages are not data."""
     if isinstance(value, int):
         return value != 0
     try:

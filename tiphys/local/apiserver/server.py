@@ -41,7 +41,7 @@ class Server:
         self._broken = asyncio.Event()
 
     async def run(self) -> None:
-        """Run the garbage collector until cancelled, or return if the store becomes inconsistent."""
+        """Run the garbage collector until the task is cancelled or the store becomes inconsistent."""
         collecting = asyncio.create_task(GarbageCollector(self.lifecycle).run())
         broken = asyncio.create_task(self._broken.wait())
         try:

@@ -34,9 +34,10 @@ _INTEGERS = frozenset(
     )
 )
 _OPAQUE = frozenset(("rules", "data", "stringData", "binaryData", "fieldsV1", "schema"))
-"""Fields whose contents are not checked. RBAC rules use `resources` for a list of strings, for example.
+"""Fields whose contents are not type-checked.
 
-Data fields and schemas can contain arbitrary keys.
+These fields contain arbitrary keys, or use a well-known name with a different type. For example, `resources` is a list
+of strings in RBAC rules.
 """
 
 
@@ -53,7 +54,7 @@ def _check_types(value: Any, path: str) -> list[Cause]:
     for name, inner in value.items():
         field_path = f"{path}.{name}" if path else name
         if inner is None or name in _OPAQUE or (name == "status" and path):
-            continue  # A nested `status` field, for example in a condition, is a string.
+            continue  # Also skip a nested `status`, which is a string (as in a condition) and not an object.
         if path.endswith(("labels", "annotations", "matchLabels", "requests", "limits", "nodeSelector")):
             continue
         if name in _OBJECT_LISTS:

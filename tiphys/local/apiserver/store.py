@@ -20,7 +20,10 @@ from tiphys.local.api.registry import KINDS, Kind
 from tiphys.local.apiserver.errors import expired
 
 HISTORY = 4096
-"""Number of changes kept per resource for resuming watches. A watch from an older version gets 410 Gone."""
+"""Number of changes to keep per resource, so that watches can resume.
+
+A watch that starts from an older resource version fails with 410 Gone.
+"""
 
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS objects (
@@ -151,9 +154,8 @@ class Store:
     def transaction(self) -> Iterator[None]:
         """Commit several changes atomically, and notify listeners after the commit.
 
-        A failure after a write indicates a bug or a full disk, and leaves the copy in memory ahead of the file. It
-        raises
-        `StoreBroken`, which makes the process exit and reload the file on restart.
+        If the transaction fails after a write (because of a bug or a full disk), the objects in memory no longer match
+        the database. In that case, `StoreBroken` is raised so that the process restarts and reloads the database.
         """
         if self._depth == 0:
             self._db.execute("BEGIN IMMEDIATE")
@@ -179,7 +181,8 @@ class Store:
         """Return the changes after a resource version.
 
         Raises:
-            Gone: The version is older than the history, or newer than the store because the platform was reset.
+            Gone: The version is older than the retained history, or newer than the store's current version (which
+                happens after a platform reset).
         """
         history = self._history[kind.qualified]
         is_full = len(history) == HISTORY
@@ -226,4 +229,4 @@ class Store:
 
 
 class StoreBroken(Exception):
-    """The store is inconsistent. The process must exit and reload the database when it restarts."""
+    """The objects in memory no longer match the database. The process must restart to reload them."""

@@ -30,9 +30,10 @@ _KEYS: dict[str, tuple[str, ...]] = {
     "secrets": ("name",),
     "readinessGates": (),
 }
-"""Candidate merge keys by field name.
+"""Candidate merge keys for each list field.
 
-The first key that all list items have is used. An empty tuple means that the list is replaced instead of merged.
+The first candidate that is present in every list item is used. If a field has no candidates (an empty tuple), its list
+is replaced instead of merged.
 """
 
 _SETS = frozenset(("finalizers",))
@@ -111,7 +112,7 @@ def _merge_list(field: str, old: Any, patch: list[Any]) -> list[Any]:
 
 
 def _reorder(merged: dict[str, Any], field: str, order: list[Any]) -> None:
-    """Sort a list by a $setElementOrder directive. Items that it omits go last, in their existing order."""
+    """Sort a list according to a `$setElementOrder` directive. Unlisted items keep their order and go last."""
     items = merged.get(field)
     if not isinstance(items, list):
         return

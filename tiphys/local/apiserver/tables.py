@@ -21,7 +21,10 @@ def wants_table(request: web.Request) -> bool:
 
 
 def include_object(request: web.Request) -> str:
-    """Return the `includeObject` query parameter (None, Metadata or Object), which selects what each row embeds."""
+    """Return the `includeObject` query parameter, which is `None`, `Metadata` or `Object`.
+
+    It determines how much of the object is included in each table row.
+    """
     return request.query.get("includeObject", "Metadata")
 
 

@@ -1,4 +1,4 @@
-"""The platform's bearer token, which is generated once and readable only by its owner."""
+"""The platform's bearer token. It is generated once and stored in a file that only its owner can read."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from tiphys.local.process.files import locked, write_whole
 
 
 def ensure_token(path: Path) -> str:
-    """Return the token in `path`, creating it if necessary. A lock guards against a concurrent `tiphys up`."""
+    """Return the token stored in `path`, generating one if necessary.
+
+    A lock is held, because `tiphys up` may be generating the token at the same time.
+    """
     with locked(path.with_suffix(".lock")):
         if path.exists() and (token := path.read_text().strip()):
             path.chmod(0o600)

@@ -113,7 +113,10 @@ def _pod_spec(spec: dict[str, Any], path: str) -> list[Cause]:
 
 
 def _pod_changes(old_spec: dict[str, Any], spec: dict[str, Any]) -> list[Cause]:
-    """Reject changes to a pod spec other than images, deadlines, tolerations, scheduling gates and initial binding."""
+    """Reject changes to the immutable parts of a pod spec.
+
+    Images, deadlines, tolerations and scheduling gates can be changed, and an unscheduled pod can be assigned a node.
+    """
     mutable = {"activeDeadlineSeconds", "terminationGracePeriodSeconds", "tolerations", "schedulingGates"}
     if not old_spec.get("nodeName"):
         mutable.add("nodeName")
@@ -156,7 +159,7 @@ def _workload(obj: dict[str, Any]) -> list[Cause]:
     replicas = spec.get("replicas")
     if not isinstance(replicas, int) or isinstance(replicas, bool) or replicas < 0:
         causes.append(bad("spec.replicas", replicas, "must be greater than or equal to 0"))
-    # A StatefulSet's claim templates become volumes of its pods.
+    # Treat a StatefulSet's claim templates as pod volumes, because containers can mount them.
     claims = [
         claim.get("metadata") or {} for claim in spec.get("volumeClaimTemplates") or [] if isinstance(claim, dict)
     ]

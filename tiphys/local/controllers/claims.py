@@ -56,7 +56,7 @@ class ClaimController:
             return
 
     def _is_mounted(self, key: tuple[str, str]) -> bool:
-        # As in Kubernetes, ignore finished pods, even though they may still have a symlink to the directory.
+        # Like Kubernetes, ignore finished pods, even if they still have a symlink to the claim's directory.
         pods = self._caches.within("pods", key[0])
         return any(key[1] in claims_of(pod) and not is_finished(pod) for pod in pods)
 

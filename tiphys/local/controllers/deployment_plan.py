@@ -19,7 +19,7 @@ REVISION = "deployment.kubernetes.io/revision"
 
 @dataclass(frozen=True)
 class Scale:
-    """The desired (`replicas`) and ready (`available`) pod counts of a ReplicaSet."""
+    """The desired pod count (`replicas`) and the ready pod count (`available`) of a ReplicaSet."""
 
     name: str
     replicas: int
@@ -47,7 +47,7 @@ def surge_and_unavailable(deployment: Object, replicas: int) -> tuple[int, int]:
     rolling = strategy.get("rollingUpdate") or {}
     max_surge = resolve_int_or_percent(rolling.get("maxSurge"), replicas, "25%", round_up=True)
     max_unavailable = resolve_int_or_percent(rolling.get("maxUnavailable"), replicas, "25%", round_up=False)
-    # If both were zero, the rollout could not make progress.
+    # The rollout could not make progress if `maxSurge` and `maxUnavailable` were both zero.
     return max_surge, max_unavailable if max_surge or max_unavailable else 1
 
 
@@ -71,7 +71,7 @@ def next_scales(
     if new_replicas != new.replicas:
         changes[new.name] = new_replicas
     min_available = replicas - max_unavailable
-    # Old pods must not be removed until their replacements are available.
+    # Unavailable new pods reduce the number of old pods that can be removed.
     removable = total - min_available - (new.replicas - new.available)
     available = new.available + sum(scale.available for scale in old)
     for scale in old:

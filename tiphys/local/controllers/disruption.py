@@ -19,7 +19,7 @@ from tiphys.local.controllers.podstate import controller_of, is_deleted, is_fini
 
 Object = Mapping[str, Any]
 DISRUPTED_SECONDS = 120.0
-"""How long a pod counts as disrupted after its eviction was granted, if its deletion is not observed."""
+"""How long an evicted pod stays in `disruptedPods` if the controller does not observe its deletion."""
 
 
 def status(budget: Object, pods: Sequence[Object], scale: int, now: float) -> dict[str, Any]:
@@ -37,7 +37,7 @@ def status(budget: Object, pods: Sequence[Object], scale: int, now: float) -> di
     old = dict(budget.get("status") or {})
     disrupted = _still_disrupted(old.get("disruptedPods") or {}, pods, now)
     healthy = sum(is_ready(pod) and not is_deleted(pod) and pod["metadata"]["name"] not in disrupted for pod in pods)
-    # Kubernetes rounds percentages up for both limits.
+    # Like Kubernetes, round up a percentage in either `maxUnavailable` or `minAvailable`.
     if spec.get("maxUnavailable") is not None:
         expected = scale
         desired = max(0, expected - resolve_int_or_percent(spec["maxUnavailable"], expected, "0", round_up=True))

@@ -82,7 +82,7 @@ class EndpointsController:
         await reconcile_loop(self._queue, self._reconcile)
 
     def _pod_changed(self, change: str, pod: dict[str, Any]) -> None:
-        # The pod's labels may have changed, so also enqueue the Services that selected it before.
+        # Also enqueue the Services that previously selected this pod, in case its labels have changed.
         uid = pod["metadata"]["uid"]
         selected = {
             (service["metadata"]["namespace"], service["metadata"]["name"])
@@ -99,7 +99,8 @@ class EndpointsController:
     async def _reconcile(self, key: tuple[str, str]) -> None:
         service, current = self._caches.find("services", *key), self._caches.find("endpoints", *key)
         if service is None or not service["spec"].get("selector"):
-            return  # Endpoints are garbage-collected with their Service, and are not managed if it has no selector.
+            # The garbage collector removes a deleted Service's Endpoints. Services without a selector are skipped.
+            return
         pods = [pod for pod in self._caches.within("pods", key[0]) if _selects(service, pod)]
         desired = subsets(service, pods)
         kube = self._caches.kube
@@ -120,7 +121,7 @@ class EndpointsController:
             elif (current.get("subsets") or []) != desired:
                 await kube.replace("endpoints", {**current, "subsets": desired})
         except (AlreadyExists, Conflict, NotFound):
-            return  # The watch will deliver the newer state and requeue the key.
+            return  # The cache is stale. The next watch event will requeue this Service.
 
 
 def _selects(service: Object, pod: Object) -> bool:

@@ -98,7 +98,7 @@ class JobController:
         if job is None or is_deleted(job) or is_finished(job):
             return None
         kube, wait = self._caches.kube, None
-        # List from the API server. Pod names are random, so a stale cache would cause a second pod to be created.
+        # Bypass the cache. Pod names are random, so a stale cache would lead to creating a second pod.
         pods = [pod for pod in await kube.list("pods", key[0], labels=f"job-name={key[1]}") if owned_by(pod, job)]
         new_status = status(job, pods)
         active = [pod for pod in pods if is_active(pod)]
@@ -114,7 +114,7 @@ class JobController:
             try:
                 await kube.replace("jobs", {**job, "status": new_status}, subresource="status")
             except (Conflict, NotFound):
-                return wait  # The watch will deliver the newer state and requeue the key.
+                return wait  # The cache is stale. The next watch event will requeue this Job.
         return wait
 
     def _pod(self, job: dict[str, Any]) -> dict[str, Any]:

@@ -92,7 +92,7 @@ def _refusal(pod: Object, node: Object, nodes: Sequence[Object], running: Sequen
     if condition(node, "Ready").get("status") != "True":
         return "node(s) were not ready"
     for taint in (node.get("spec") or {}).get("taints") or []:
-        # A cordoned node also has a taint, but cordoning has already been checked above.
+        # Skip the taint of a cordoned node, because cordoning was already checked above.
         if taint.get("effect") in _EFFECTS and taint["key"] != cordon["key"] and not tolerates(pod, taint):
             return f"node(s) had untolerated taint {{{taint['key']}: {taint.get('value', '')}}}"
     if not _node_matches(pod, node):
@@ -127,7 +127,7 @@ def _affinity_refusal(pod: Object, node: Object, nodes: Sequence[Object], runnin
     domain = _Domains(nodes)
     for term in _terms(pod, "podAffinity"):
         matching = [other for other in running if _term_selects(term, pod, other)]
-        # If a group of pods has affinity to itself, its first pod can be scheduled on any node.
+        # If only the pod itself matches its affinity term, allow any node. Otherwise, it could never be scheduled.
         is_first = not matching and _term_selects(term, pod, pod)
         if not is_first and not any(domain.same(term["topologyKey"], node, other) for other in matching):
             return "node(s) didn't match pod affinity rules"
@@ -189,7 +189,7 @@ def _terms(pod: Object, kind: str) -> list[Object]:
 
 
 def _term_selects(term: Object, owner: Object, other: Object) -> bool:
-    """Return whether an affinity term of the pod `owner` selects the pod `other`."""
+    """Return whether an affinity term, which belongs to the pod `owner`, matches the pod `other`."""
     namespaces = term.get("namespaces") or []
     all_namespaces = term.get("namespaceSelector") == {}
     if not all_namespaces and other["metadata"]["namespace"] not in (namespaces or [owner["metadata"]["namespace"]]):
@@ -203,7 +203,7 @@ def _spread_counts(spread: Object, pod: Object, other: Object) -> bool:
 
 
 class _Domains:
-    """Topology domains, which are groups of nodes with the same value for a label."""
+    """Groups nodes into topology domains. Nodes in the same domain have the same value for a topology label."""
 
     def __init__(self, nodes: Sequence[Object]):
         self._labels = {node["metadata"]["name"]: labels(node) for node in nodes}

@@ -31,7 +31,7 @@ def is_ready(pod: Object) -> bool:
 
 
 def is_active(pod: Object) -> bool:
-    """Return whether the pod counts as a replica, meaning that it is neither finished nor terminating."""
+    """Return whether the pod is active, which means that it is neither finished nor terminating."""
     return not is_finished(pod) and not is_deleted(pod)
 
 
@@ -95,7 +95,10 @@ def pod_from_template(template: Object, owner: Object, more_labels: Mapping[str,
 def with_condition(
     conditions: list[dict[str, Any]], kind: str, is_true: bool, reason: str, message: str = ""
 ) -> list[dict[str, Any]]:
-    """Return `conditions` with one condition set. The transition time is updated only if the status changes."""
+    """Return `conditions` with one condition added or updated.
+
+    The condition's transition time changes only if its status changes.
+    """
     old = next((item for item in conditions if item["type"] == kind), {})
     status = "True" if is_true else "False"
     since = old.get("lastTransitionTime") if old.get("status") == status else None

@@ -20,7 +20,10 @@ def random_suffix() -> str:
 
 
 def removal_order(pod: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return the scale-down sort key. As in Kubernetes, unscheduled pods sort first, then unready, then newer pods."""
+    """Return a sort key that determines which pods are removed first in a scale-down.
+
+    As in Kubernetes, unscheduled pods are removed first, then unready pods, and then the newest pods.
+    """
     created = str(pod["metadata"].get("creationTimestamp") or "")
     newest_first = tuple(-ord(character) for character in created)
     return bool(pod["spec"].get("nodeName")), is_ready(pod), newest_first, pod["metadata"]["name"]
@@ -58,7 +61,7 @@ class ReplicaSetController:
         pods = cached
         desired = 0 if is_deleted(owner) else int(owner["spec"].get("replicas", 1))
         if len(cached) != desired and not is_deleted(owner):
-            # List from the API server. Pod names are random, so a stale cache would cause too many pods to be created.
+            # Bypass the cache. Pod names are random, so a stale cache would lead to creating too many pods.
             pods = [pod for pod in await kube.list("pods", key[0]) if owned_by(pod, owner) and is_active(pod)]
             for _ in range(desired - len(pods)):
                 pods.append(await kube.create("pods", self._pod(owner)))

@@ -21,8 +21,8 @@ class Scheduler:
     def __init__(self, caches: Caches):
         self._caches = caches
         self._queue = WorkQueue()
-        # Pod bindings that the watch has not confirmed yet.
-        # Tracking them prevents pods that are created together from all being assigned to the emptiest node.
+        # Pods that have been bound to a node but still appear unscheduled in the cache.
+        # If these were not tracked, pods created at the same time would all be assigned to the emptiest node.
         self._assumed: dict[str, dict[str, Any]] = {}
         self._unschedulable: set[tuple[str, str]] = set()
         self._event_tasks: set[asyncio.Task[None]] = set()
@@ -110,7 +110,7 @@ class Scheduler:
             updated = {**pod, "status": {**status, "conditions": conditions}}
             await self._caches.kube.replace("pods", updated, subresource="status")
         except (Conflict, NotFound):
-            return  # The watch will deliver the newer state and requeue the pod.
+            return  # The cache is stale. The next watch event will requeue this pod.
         self._record_event(pod, "FailedScheduling", message, "Warning")
 
     def _record_event(self, pod: dict[str, Any], reason: str, message: str, kind: str) -> None:

@@ -20,7 +20,7 @@ class StatefulSetController:
         self._queue = WorkQueue()
         caches.enqueue_own("statefulsets", self._queue)
         caches.enqueue_controllers("pods", "StatefulSet", self._queue)
-        # Recreate a claim that is deleted while a pending pod needs it.
+        # Watch claims too, so that a deleted claim is recreated if a pending pod needs it.
         caches["persistentvolumeclaims"].on_change(self._claim_changed)
 
     async def run(self) -> None:
@@ -44,7 +44,7 @@ class StatefulSetController:
             try:
                 await self._caches.kube.replace("statefulsets", {**owner, "status": new_status}, subresource="status")
             except (Conflict, NotFound):
-                return  # The watch will deliver the newer state and requeue the key.
+                return  # The cache is stale. The next watch event will requeue this StatefulSet.
 
     async def _apply_plan(self, owner: dict[str, Any], changes: Plan) -> None:
         kube = self._caches.kube
@@ -69,7 +69,7 @@ class StatefulSetController:
                 await kube.event(owner, "FailedCreate", f"create Pod {name} failed: {error.message}", "Warning")
                 raise
             created.append(name)
-        # Record Events after all pods have been created, so that recording does not delay the next pod.
+        # Record the Events only after creating all pods, so that the extra requests do not delay pod creation.
         for name in created:
             await kube.event(owner, "SuccessfulCreate", f"create Pod {name} successful", component="statefulset")
         for name, claim_name in changes.blocked:

@@ -27,10 +27,10 @@ REVISION = "controller-revision-hash"
 
 @dataclass
 class Plan:
-    """The changes to make now. A new plan is computed whenever a pod changes.
+    """The next changes to make to a StatefulSet's pods and claims. A new plan is computed whenever a pod changes.
 
-    The `claims` are created before the pods. Each pod in `delete` is paired with a reason to log. Each pod name in
-    `blocked` is paired with the claim whose deletion must finish first.
+    `claims` lists the claims to create before the pods in `create`. `delete` contains (pod, reason) pairs. `blocked`
+    contains (pod name, claim name) pairs for pods that cannot be created until the claim's deletion has finished.
     """
 
     claims: list[dict[str, Any]] = field(default_factory=list)
@@ -65,7 +65,7 @@ def plan(owner: Object, pods: Sequence[Object], claims: set[str], deleted_claims
     Args:
         pods: Pods that the StatefulSet controls.
         claims: Names of the claims in the StatefulSet's namespace.
-        deleted_claims: Those of `claims` that are marked for deletion.
+        deleted_claims: Names of the claims that are marked for deletion.
     """
     result = Plan()
     if is_deleted(owner):
@@ -83,7 +83,7 @@ def plan(owner: Object, pods: Sequence[Object], claims: set[str], deleted_claims
             _create(owner, ordinal, result)
             _claims(owner, ordinal, claims, result)
         elif is_deleted(pod):
-            pass  # The pod is recreated after it has been removed.
+            pass  # Wait until the terminating pod is gone. A later plan will recreate it.
         elif is_finished(pod):
             result.delete.append((pod, f"the pod has finished ({pod['status']['phase']})"))
         else:

@@ -29,7 +29,7 @@ async def run(home: Path) -> int | None:
         async with asyncio.TaskGroup() as group:
             for informer in [*engine.informers(), cron.crons]:
                 group.create_task(informer.run())
-            # boto3 is slow to import, so load it before the first artifact is uploaded.
+            # boto3 is slow to import, so preload it to avoid delaying the first artifact upload.
             group.create_task(asyncio.to_thread(importlib.import_module, "boto3"))
             await engine.start()
             await cron.start()

@@ -21,7 +21,7 @@ def inside(root: Path, path: str) -> Path:
     """Map a container path to a host path under the pod's root directory or its volumes.
 
     Raises:
-        ArtifactError: The path resolves to a location outside of both.
+        ArtifactError: The path resolves to a location outside the pod's root directory and volumes.
     """
     file, resolved_root = root / path.lstrip("/"), root.resolve()
     if not any(

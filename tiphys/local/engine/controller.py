@@ -37,11 +37,14 @@ TEMPLATE_RESOURCES = {
 }
 
 REPOSITORIES = "artifact-repositories"
-"""Name of the optional artifact repository ConfigMap. A cache miss for it does not trigger an API request."""
+"""Name of the ConfigMap that defines the artifact repositories.
+
+This ConfigMap is optional, so the engine does not query the API server if it is missing from the cache.
+"""
 
 
 class Engine:
-    """Runs all workflows of one API server.
+    """Runs all workflows that are stored in the API server.
 
     Attributes:
         queue: Keys of the workflows to reconcile.
@@ -106,11 +109,11 @@ class Engine:
         key = key_of(workflow)
         written = self._written.get(key)
         if change != "DELETED" and written and version_of(workflow) <= version_of(written):
-            return  # This watch event was caused by the engine's own write.
+            return  # Ignore the watch event for the engine's own write.
         self.queue.add(key)
 
     def _config_map_changed(self, change: str, config_map: Json) -> None:
-        self.locks.serve()  # A semaphore's limit may have increased.
+        self.locks.serve()  # Retry the waiters, because the ConfigMap may have raised a semaphore's limit.
 
     def _granted(self, holder: str) -> None:
         namespace, name = holder.split("/")[:2]
@@ -148,12 +151,12 @@ class Engine:
             return None
         uid = workflow["metadata"]["uid"]
         if self._uid.get(key, uid) != uid and not await self._clean_up(key, uid):
-            return 0.2  # An earlier workflow with this name still has running pods.
+            return 0.2  # Retry shortly, because an earlier workflow with this name still has running pods.
         self._uid[key] = uid
         written = self._written.get(key)
         if written is not None:
             if version_of(written) > version_of(workflow):
-                workflow = written  # The cache does not contain the engine's last write yet.
+                workflow = written  # Use the engine's last write, which has not reached the cache yet.
             else:
                 del self._written[key]
         views = self.pods.views(key, uid)
@@ -166,7 +169,7 @@ class Engine:
                 self._written[key] = await self.kube.get("workflows", key[1], key[0])
                 return 0.0
             except NotFound:
-                return None  # The watch will report the deletion.
+                return None  # The workflow was deleted. The watch event will trigger the cleanup.
             except Invalid as error:
                 await self._reject(workflow, error.message)
                 return 0.0
@@ -175,16 +178,20 @@ class Engine:
         return await self._requeue_delay(outcome, now)
 
     async def _advance(self, key: Key, workflow: Json, views: dict[str, PodView], now: datetime) -> Outcome:
-        """Call `advance`. Fetch objects that are missing from the caches, since they may have just been created."""
+        """Compute the workflow's next state with `advance`.
+
+        If a template or ConfigMap is missing from the caches, it may have just been created. In that case, fetch it
+        from the API server and call `advance` again.
+        """
         looked_up: set[tuple[str, str, str]] = set()
         fetched: dict[tuple[str, str, str], Json] = {}
         while True:
-            # There is no await while these attributes are in use, so other workflows cannot see them.
+            # All workflows share these attributes. That is safe because nothing is awaited while they are in use.
             self._cache_misses, self._fetched = set(), fetched
             try:
                 outcome = advance(workflow, views, now, self._lookup(key[0]), self.locks)
             except Exception as error:
-                # This is a bug in the engine. As in Argo, fail the workflow instead of retrying it indefinitely.
+                # An exception here is a bug in the engine. Like Argo, fail the workflow instead of retrying forever.
                 log.exception("reconcile-failed", extra={"workflow": "/".join(key)})
                 await self._reject(
                     workflow, f"internal error in the local engine: {error!r}. See the engine's log for details."
@@ -203,7 +210,10 @@ class Engine:
                 return outcome
 
     async def _reject(self, workflow: Json, message: str) -> None:
-        """Mark a workflow as Error if its new state cannot be computed or stored, for example due to a bad label."""
+        """Set a workflow's phase to Error.
+
+        This is used if the workflow's next state cannot be computed or stored, for example because a label is invalid.
+        """
         now, meta = format_time(datetime.now(UTC)), workflow["metadata"]
         labels = {PHASE_LABEL: "Error", COMPLETED_LABEL: "true"}
         status = {"phase": "Error", "message": message, "startedAt": now, "finishedAt": now}

@@ -28,14 +28,17 @@ from tiphys.local.process.cron_schedule import DESCRIPTORS, InvalidSchedule, par
 log = logging.getLogger(__name__)
 
 PUNCTUAL = timedelta(seconds=10)
-"""Default for startingDeadlineSeconds. It allows a run to start late if the engine is busy."""
+"""Default for `startingDeadlineSeconds`. It lets a run start slightly late if the engine is busy."""
 LAST_SCHEDULE = "cronworkflows.argoproj.io/last-used-schedule"
-"""Argo's annotation that records the last used schedule. It prevents catch-up runs after a schedule change."""
+"""Annotation in which Argo records the last used schedule.
+
+The engine uses it to detect a schedule change, so that it does not start catch-up runs for the new schedule.
+"""
 CLUSTER_SELECTOR = "tiphys.dev/cluster-selector"
 """Annotation with a label selector for the InnoDBClusters that a CronWorkflow works on.
 
-Unlike Argo, the engine skips a run if no InnoDBCluster matches the selector or is declared, so that an idle platform
-does not start a process every minute.
+Unlike Argo, the engine skips a run if no InnoDBCluster matches the selector and the `tiphys-clusters` ConfigMap does
+not exist. Otherwise, an idle platform would start a process every minute.
 """
 
 
@@ -61,13 +64,15 @@ class Plan:
 
 
 def schedule_text(spec: Json) -> str:
-    """Return the schedules and their time zone as one string, for detecting changes."""
+    """Return the schedules and their time zone as one string, which is used to detect schedule changes."""
     zone = spec.get("timezone")
     return ",".join(f"CRON_TZ={zone} {text}" if zone else text for text in spec.get("schedules") or [])
 
 
 def adjacent_times(spec: Json, now: datetime) -> tuple[datetime | None, datetime]:
-    """Return the last scheduled time up to `now` (None if outside the search limit) and the next scheduled time.
+    """Return the most recent scheduled time at or before `now`, and the next scheduled time.
+
+    The most recent time is None if it is further in the past than the search limit.
 
     Raises:
         SpecError: A schedule or the time zone is invalid.
@@ -96,7 +101,7 @@ def plan(cron: Json, children: list[Json], now: datetime, considered: datetime |
 
     Args:
         children: Workflows that have the CronWorkflow's label.
-        considered: `Plan.considered` from the previous call, or None after the engine has started.
+        considered: `Plan.considered` from the previous call, or None on the first call since the engine started.
     """
     spec, status = cron["spec"], dict(cron.get("status") or {})
     errors = check(cron)
@@ -140,7 +145,7 @@ def _condition_holds(cron: Json, now: datetime) -> bool:
     variables = {
         "cronworkflow.name": meta["name"],
         "cronworkflow.namespace": meta.get("namespace"),
-        # As in Argo, the labels are available only in this form.
+        # Like Argo, provide the labels only as JSON.
         "cronworkflow.labels.json": json.dumps(meta.get("labels") or {}).encode(),
         "cronworkflow.lastScheduledTime": parse_time(last_run) if last_run else None,
         "now": lambda: now,
@@ -149,7 +154,7 @@ def _condition_holds(cron: Json, now: datetime) -> bool:
 
 
 def _due(cron: Json, last: datetime, now: datetime, considered: datetime | None) -> bool:
-    """Return whether a run should still be started for the scheduled time `last`."""
+    """Return whether a run is still due for the most recent scheduled time, `last`."""
     meta, spec = cron["metadata"], cron["spec"]
     last_run = (cron.get("status") or {}).get("lastScheduledTime")
     last_time = parse_time(last_run or meta["creationTimestamp"])
@@ -163,7 +168,7 @@ def _due(cron: Json, last: datetime, now: datetime, considered: datetime | None)
 
 
 def _update_counts(status: Json, children: list[Json]) -> None:
-    """Update the list of active runs and the success and failure counters from `children`."""
+    """Update the CronWorkflow's active runs and its success and failure counts from its Workflows (`children`)."""
     by_uid = {child["metadata"]["uid"]: child for child in children}
     phase_of = {uid: (child.get("status") or {}).get("phase") for uid, child in by_uid.items()}
     active = []
@@ -269,7 +274,7 @@ class CronController:
             return None
         written = self._written.get(key)
         if written is not None and version_of(written) > version_of(cron):
-            cron = written  # The cache does not contain the controller's last write yet.
+            cron = written  # Use the controller's last write, which has not reached the cache yet.
         uid, now = cron["metadata"]["uid"], datetime.now(UTC)
         children = [self.workflows.objects[run] for run in self._runs.get(key, ()) if run in self.workflows.objects]
         actions = plan(cron, children, now, self._considered.get(uid))
@@ -296,7 +301,7 @@ class CronController:
         )
 
     async def _run(self, cron: Json, scheduled: datetime, status: Json) -> Json:
-        """Create the run, and return the status with the run added."""
+        """Create the Workflow for a scheduled run, and return the updated CronWorkflow status."""
         workflow = workflow_for(cron, scheduled)
         try:
             created = await self.kube.create("workflows", workflow)
@@ -317,7 +322,7 @@ class CronController:
             return
 
     async def _write(self, cron: Json, status: Json) -> None:
-        """Update the CronWorkflow's status and its last used schedule if they have changed."""
+        """Write the CronWorkflow's status and its `last-used-schedule` annotation if they have changed."""
         meta, used = cron["metadata"], schedule_text(cron["spec"])
         patch: dict[str, Any] = {}
         if status != (cron.get("status") or {}):

@@ -75,7 +75,7 @@ def execute_steps(run: Run, node: Json, template: Json, inner: Place, variables:
 def _acquire_locks(
     run: Run, name: str, ref: Json, place: Place, template: Json, inputs: Json, variables: Variables
 ) -> Json | None:
-    """Acquire the template's locks. Return the pending node if it has to wait, or None on success."""
+    """Acquire the template's locks. Return None on success, or the pending node if it must wait for a lock."""
     namespace = run.workflow["metadata"]["namespace"]
     keys = lock_keys(substitute(template["synchronization"], variables), namespace)
     holder = f"{namespace}/{run.name}/{node_id(run.name, name)}"
@@ -99,7 +99,7 @@ def _kind(template: Json) -> str:
 
 
 class _TemplateRun:
-    """A template bound to its inputs. It runs once, or repeatedly if it has a retryStrategy."""
+    """A template together with its resolved inputs. It runs more than once only if it has a `retryStrategy`."""
 
     def __init__(
         self, run: Run, ref: Json, place: Place, template: Json, context: str, inputs: Json, variables: Variables
@@ -206,7 +206,7 @@ class _TemplateRun:
             return run.mark(self.begin(name, "Pod", "Pending"), "Failed", failure)
         pod = pod_name(run.name, name, self.template["name"])
         variables = {**self.variables, **extra, "pod.name": pod, "node.name": name}
-        # Metrics refer to the step's outputs, which are not known yet. Argo substitutes them after the step ends.
+        # Exclude `metrics`, which can refer to outputs that do not exist until the step ends.
         excluded = ("inputs", "metrics", "retryStrategy")
         fields = {key: self.template[key] for key in self.template if key not in excluded}
         substituted = substitute(fields, variables)
@@ -226,7 +226,10 @@ class _TemplateRun:
         return node
 
     def time_left(self, node: Json | None, deadline: datetime | None) -> tuple[int | None, str]:
-        """Return the pod's time limit in seconds (None if unlimited), and a failure message if it is exceeded."""
+        """Return the pod's remaining time in seconds, and a failure message.
+
+        The time is None if there is no deadline. The message is empty unless the deadline has passed.
+        """
         run, deadlines = self.run, []
         if deadline is not None:
             deadlines.append((deadline, "Max duration limit exceeded"))
@@ -243,7 +246,10 @@ class _TemplateRun:
 
 
 def _with_default(item: Json, inputs: Json) -> Json:
-    """Return an output parameter definition. If it has no default, use the default of the input with the same name."""
+    """Return the definition of an output parameter with its default filled in.
+
+    An output that has no default inherits the default of the input with the same name.
+    """
     source = dict(item.get("valueFrom") or {})
     for parameter in inputs.get("parameters") or []:
         if "default" not in source and parameter["name"] == item["name"] and "default" in parameter:
@@ -252,7 +258,7 @@ def _with_default(item: Json, inputs: Json) -> Json:
 
 
 def fill_supplied(node: Json) -> None:
-    """Set the outputs of a resumed node to their defaults if no value was supplied.
+    """Apply default values to the outputs that were not supplied when a node was resumed.
 
     Raises:
         SpecError: An output has neither a value nor a default.

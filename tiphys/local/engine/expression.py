@@ -1,9 +1,9 @@
 """The subset of expr-lang that Tiphys uses in ``{{=...}}`` and ``retryStrategy.expression``.
 
 The parser supports literals, lists, maps, member and index access (including ``?.``), the functions in
-:mod:`tiphys.local.engine.functions`, and these operators with expr-lang's precedence: ``! not - + * / % ** == != <
-<= > >= in contains startsWith endsWith matches && and || or ?? ?:``. The variables may add functions, and
-times can be subtracted, as in ``(now() - time).Seconds()``. Any other syntax is an error.
+:mod:`tiphys.local.engine.functions`, and these operators with expr-lang's precedence: ``! not - + * / % ** == != < <= >
+>= in contains startsWith endsWith matches && and || or ?? ?:``. Callers can pass additional functions as variables.
+Times can be subtracted, as in ``(now() - time).Seconds()``. Any other syntax is an error.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ Evaluate = Callable[[Mapping[str, Any]], Any]
 
 
 class Parser:
-    """A precedence-climbing parser that compiles an expression into one function of its environment."""
+    """A precedence-climbing parser that compiles an expression into a function that takes the variables."""
 
     strength = {"||": 10, "or": 10, "&&": 15, "and": 15, "not": 20, "+": 30, "-": 30}
     strength |= dict.fromkeys(["==", "!=", "<", "<=", ">", ">=", "in"], 20)
@@ -45,7 +45,7 @@ class Parser:
         return token
 
     def skip(self, text: str) -> bool:
-        """Consume the next token if it is the operator `text`, and return whether it was."""
+        """Consume the next token if it is the operator `text`. Return whether a token was consumed."""
         if self.token.kind == "operator" and self.token.text == text:
             self.at += 1
             return True
@@ -68,7 +68,7 @@ class Parser:
         return run
 
     def conditional(self) -> Evaluate:
-        """Parse ``condition ? then : otherwise``, or an expression with higher precedence."""
+        """Parse an expression, including the ternary operator ``condition ? then : otherwise``."""
         test = self.binary(0)
         if not self.skip("?"):
             return test
@@ -78,7 +78,7 @@ class Parser:
         return lambda env: then(env) if truth(test(env), "?:") else otherwise(env)
 
     def binary(self, min_strength: int) -> Evaluate:
-        """Parse an operand and all following operators whose precedence is higher than `min_strength`."""
+        """Parse a chain of binary operations, stopping at an operator whose precedence is `min_strength` or lower."""
         left = self.prefix()
         while (self.token.kind in ("operator", "name")) and (
             strength := self.strength.get(self.token.text, 0)

@@ -66,4 +66,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "keys": lambda value: list(value.keys()),
     "values": lambda value: list(value.values()),
 }
-"""Functions by name. The parser converts their TypeError and ValueError exceptions into ExpressionError."""
+"""The supported functions by name.
+
+If a function raises TypeError or ValueError, the parser converts the exception to ExpressionError.
+"""

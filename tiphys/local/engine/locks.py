@@ -1,8 +1,8 @@
 """Mutexes and semaphores shared between workflows, with their holders and wait queues.
 
-A waiter acquires all of its locks at once or none of them, which prevents deadlocks. Free locks go to the oldest
-waiter whose locks are all available. In Argo, the head of a semaphore's queue blocks the other waiters while it waits
-for a mutex. Here they can overtake it, but it keeps its priority for any lock that becomes free.
+A waiter acquires all of its locks at once or none of them, which prevents deadlocks. Free locks go to the oldest waiter
+whose locks are all available. In Argo, the head of a semaphore's queue blocks the other waiters while it waits for a
+mutex. This engine lets the other waiters overtake the blocked waiter, which keeps its position in the queue.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ Limit = Callable[[str], int]
 
 @dataclass
 class Waiter:
-    """A pending request for locks. Waiters are served in ascending order of `age`."""
+    """A pending request for locks. `age` is the sort key, and the waiter with the lowest value is served first."""
 
     holder: str
     keys: tuple[str, ...]
@@ -67,7 +67,7 @@ class Locks:
         if all(holder in self.holders.get(key, ()) for key in requested):
             return ""
         for key in requested:
-            self.limit(key)  # Raise before queueing if a lock's limit is unknown.
+            self.limit(key)  # Raise SpecError before queueing the request if the lock's limit is unknown.
         self.wait(holder, requested, priority, created)
         self.serve(requested, unnotified=holder)
         if holder not in self.waiters:
@@ -86,7 +86,10 @@ class Locks:
             self.serve(tuple(released))
 
     def serve(self, keys: tuple[str, ...] | None = None, unnotified: str = "") -> None:
-        """Grant free locks, oldest waiter first. If `keys` is given, consider only waiters for those locks."""
+        """Grant free locks to the waiters, oldest first.
+
+        If `keys` is given, only the waiters for those locks are considered.
+        """
         candidates = [
             waiter for waiter in self.waiters.values() if keys is None or not set(keys).isdisjoint(waiter.keys)
         ]
@@ -103,7 +106,10 @@ class Locks:
         return holder in holders or len(holders) < self._limit_now(key)
 
     def _limit_now(self, key: str) -> int:
-        """Return a lock's limit, or 0 if it is unknown, so that waiters stay queued until it can be read again."""
+        """Return a lock's limit, or 0 if the limit is unknown.
+
+        A limit of 0 keeps the waiters queued until the real limit can be read again.
+        """
         try:
             return self.limit(key)
         except SpecError:

@@ -15,9 +15,10 @@ from tiphys.local.engine.substitute import substitute
 
 
 def expand(step: Json, scope: Variables) -> list[tuple[Json, Variables]]:
-    """Return the steps that `step` stands for, each with its variables.
+    """Expand a step into one step per `withParam` item, and return each step with its variables.
 
-    A step without `withParam` is returned unchanged, as is a step whose list is empty. The caller skips the latter.
+    A step without `withParam` is returned unchanged. A step with an empty list is also returned unchanged, and the
+    caller must skip it.
 
     Raises:
         SpecError: The value of `withParam` is not a JSON list.

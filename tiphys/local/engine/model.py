@@ -24,7 +24,10 @@ SCHEDULED_TIME = f"{DOMAIN}/scheduled-time"
 POD_FINALIZER = f"{DOMAIN}/status"
 INPUT_ARTIFACTS = "tiphys.dev/input-artifacts"
 OUTPUTS = "tiphys.dev/outputs"
-"""Pod annotation that holds the template's resolved output declarations. It is read when the pod finishes."""
+"""Pod annotation that contains the template's resolved output declarations.
+
+The engine reads the annotation to collect the outputs when the pod finishes.
+"""
 
 FULFILLED = ("Succeeded", "Failed", "Error", "Skipped", "Omitted")
 """The terminal phases of a node."""
@@ -54,7 +57,7 @@ def fnv32a(text: str) -> int:
 
 
 def node_id(workflow: str, node: str) -> str:
-    """Return the ID for the node name `node`."""
+    """Return the ID of the node with the given name."""
     return workflow if workflow == node else f"{workflow}-{fnv32a(node)}"
 
 
@@ -86,7 +89,7 @@ def parse_duration(text: str | int) -> timedelta:
 
 
 def version_of(obj: Mapping[str, Any]) -> int:
-    """Return an object's resourceVersion as an integer. The local API server uses a counter for it."""
+    """Return an object's `resourceVersion` as an integer. On the local API server, resource versions are counters."""
     return int(obj["metadata"]["resourceVersion"])
 
 
@@ -119,7 +122,8 @@ class PodOutputs:
         parameters: Output parameter values by name.
         artifacts: Uploaded artifacts, in the format of the node's status.
         problem: Reason why a required output could not be collected, or an empty string on success.
-        reason: The step's termination message. On a cluster, the kubelet puts it into the pod's status.
+        reason: The step's termination message. On a real cluster, the kubelet would report this message in the pod's
+            status.
     """
 
     parameters: Mapping[str, str] = field(default_factory=dict)
@@ -134,7 +138,7 @@ class PodView:
 
     Attributes:
         collected: The pod's outputs, or None until they have been collected.
-        waits: Status message while output collection is blocked. Otherwise, an empty string.
+        waits: Message that explains why output collection is blocked, or an empty string if it is not blocked.
     """
 
     pod: Json

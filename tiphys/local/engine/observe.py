@@ -12,7 +12,7 @@ from tiphys.local.engine.model import OUTPUTS, Json, PodView, SpecError, fulfill
 from tiphys.local.engine.run import Run
 
 DEADLINE_MARGIN = timedelta(seconds=2)
-"""Time allowed for the kubelet to terminate a pod after its deadline. The engine then stops the pod itself."""
+"""How long the engine waits after a pod's deadline for the kubelet to terminate it, before stopping the pod itself."""
 
 
 def observe(run: Run) -> None:
@@ -49,7 +49,7 @@ def settled(run: Run) -> bool:
 
 
 def _clean_up_pod(run: Run, node: Json, view: PodView | None) -> None:
-    """Stop the pod of a node that failed because of a shutdown or deadline. Its outputs are still stored."""
+    """Stop the pod of a node that failed because of a shutdown or deadline, and store the pod's outputs."""
     if view is None:
         return
     if not view.finished:
@@ -94,8 +94,8 @@ def _pending_reason(view: PodView) -> str:
 def end_of(view: PodView) -> tuple[str, str]:
     """Return the node phase and message for a finished pod.
 
-    As in Argo, a pod that was deleted before it finished is an Error regardless of its exit code. Retrying it requires
-    the OnError or Always policy, or an expression.
+    As in Argo, the phase is Error if the pod was deleted before it finished, regardless of its exit code. Such a node
+    is retried only with the retry policy `OnError` or `Always`, or with a retry expression.
     """
     status = view.pod.get("status") or {}
     terminated = (view.main.get("state") or {}).get("terminated") or {}
@@ -176,7 +176,7 @@ def _enforce_limits(run: Run, node: Json, view: PodView) -> None:
 
 
 def _fail_waiting_nodes(run: Run) -> None:
-    """Fail suspended nodes and nodes waiting for a lock if the workflow is shutting down or past its deadline."""
+    """Fail the nodes that are suspended or waiting for a lock, if the workflow is shutting down or has timed out."""
     deadline = workflow_deadline(run)
     expired = deadline is not None and run.now >= deadline
     for node in list(run.nodes.values()):

@@ -97,12 +97,12 @@ def advance(workflow: Json, pods: Mapping[str, PodView], now: datetime, lookup: 
 
 
 def _stored_spec(workflow: Json, lookup: Lookup) -> Json:
-    """Return the spec that was stored when the workflow started, storing it first if necessary."""
+    """Return the workflow's effective spec, which is computed on the first call and stored in its status."""
     status, spec = workflow["status"], workflow.get("spec") or {}
     if "storedWorkflowTemplateSpec" not in status:
         status["storedWorkflowTemplateSpec"] = execution_spec(workflow, lookup)
     stored: Json = {key: value for key, value in status["storedWorkflowTemplateSpec"].items()}
-    # These fields can change while the workflow is running.
+    # Take these fields from the live spec, because they can change while the workflow is running.
     for field_name in ("shutdown", "suspend", "activeDeadlineSeconds"):
         if field_name in spec:
             stored[field_name] = spec[field_name]
@@ -122,7 +122,7 @@ def _label(workflow: Json, spec: Json, variables: Mapping[str, object]) -> None:
 
 def _operate(run: Run) -> None:
     status = run.status
-    # Terminate fails a workflow that is waiting for a lock, but Stop does not.
+    # The `Terminate` strategy fails a workflow that is still waiting for a lock, but `Stop` does not.
     # This matches Argo's releaseLocksForPendingShuttingdownWfs.
     started = "startedAt" in status
     if not started and run.shutdown and run.shutdown != "Stop":
@@ -174,7 +174,7 @@ def _operate(run: Run) -> None:
 
 
 def _hooks_finished(run: Run) -> bool:
-    """Run the hook `notify` if its expression is true, and return whether the workflow can continue.
+    """Run the `notify` hook if its expression is true, and return whether the workflow can continue.
 
     As in Argo, the hook's result does not affect the workflow, and the exit handler waits for the hook.
     """
@@ -195,14 +195,17 @@ def _hooks_finished(run: Run) -> bool:
 
 
 def _exit_handler(run: Run) -> Json | None:
-    """Run the exit handler and return its node. Return None if there is no handler or the shutdown forbids it."""
+    """Run the exit handler and return its node.
+
+    Return None if the workflow has no exit handler, or if its shutdown strategy does not allow the handler to start.
+    """
     hook = (run.spec.get("hooks") or {}).get("exit")
     if hook is None:
         hook = {"template": run.spec["onExit"]} if run.spec.get("onExit") else None
     name = f"{run.name}.onExit"
     if hook is None or (run.node(name) is None and not run.may_execute(True)):
         return None
-    # Argo JSON-encodes the list a second time, so that it can be embedded in a JSON document.
+    # Like Argo, JSON-encode the list twice, so that the value can be embedded in a JSON document.
     failures = json.dumps(run.failures() or None, separators=(",", ":"), ensure_ascii=False)
     run.globals["workflow.failures"] = json.dumps(failures, ensure_ascii=False)
     ref = {key: hook[key] for key in ("template", "templateRef") if key in hook}
@@ -275,7 +278,7 @@ def _end(workflow: Json, phase: str, message: str, now: datetime) -> None:
 
 
 def _holders(workflow: Json) -> list[str]:
-    """Return the lock holder names used by the workflow and by its nodes that take locks."""
+    """Return the names under which the workflow and its nodes can hold locks."""
     workflow_key = f"{workflow['metadata']['namespace']}/{workflow['metadata']['name']}"
     nodes = (workflow.get("status") or {}).get("nodes") or {}
     return [workflow_key] + [f"{workflow_key}/{key}" for key, node in nodes.items() if "synchronizationStatus" in node]

@@ -11,7 +11,7 @@ from tiphys.local.engine.tokens import ExpressionError
 
 
 def truth(value: Any, operator: str) -> bool:
-    """Return `value` if it is a boolean, or raise ExpressionError. expr-lang has no implicit truth values."""
+    """Return `value` if it is a boolean, or raise ExpressionError. expr-lang does not coerce values to booleans."""
     if not isinstance(value, bool):
         raise ExpressionError(f"{operator} requires a boolean, got {value!r}")
     return value

@@ -63,7 +63,7 @@ class PodManager:
         for node, pod in self._pods_of.get(key, {}).items():
             meta = pod["metadata"]
             if all(owner["uid"] != uid for owner in meta.get("ownerReferences") or []):
-                continue  # The pod belongs to an earlier workflow with the same name.
+                continue  # Skip a pod that belongs to an earlier workflow with the same name.
             view = views[node] = PodView(pod)
             if not view.finished:
                 continue
@@ -122,9 +122,8 @@ class PodManager:
     async def stop(self, key: Key, name: str) -> None:
         """Stop a pod.
 
-        A scheduled pod gets an expired deadline, so its process receives SIGTERM and a grace period. The pod and its
-        logs
-        are kept, as they are when Argo stops a step. An unscheduled pod is deleted.
+        An unscheduled pod is deleted. For a scheduled pod, `activeDeadlineSeconds` is set to 1, which makes the kubelet
+        terminate it gracefully. As in Argo, that pod and its logs are kept.
         """
         pod = next((pod for pod in self._pods_of.get(key, {}).values() if pod["metadata"]["name"] == name), None)
         try:
@@ -158,7 +157,7 @@ class PodManager:
             return
 
     async def clear(self, key: Key, successor_uid: str) -> bool:
-        """Delete the pods of a deleted workflow, and remove the finalizer from those that have finished.
+        """Delete the pods of a deleted workflow, and remove the finalizer from each pod that has finished.
 
         Args:
             successor_uid: UID of a newer workflow with the same name, or an empty string if there is none.
@@ -181,5 +180,5 @@ class PodManager:
         return len(finished) == len(pods)
 
     def forget(self, key: Key) -> None:
-        """Discard the records of rejected pods after their workflow has completed."""
+        """Forget the pods that the API server rejected, once their workflow has completed."""
         self._refused.pop(key, None)

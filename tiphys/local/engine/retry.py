@@ -69,9 +69,10 @@ def end(run: Run, node: Json, last: Json, phase: str, message: str) -> None:
 def backoff_deadline(
     run: Run, node: Json, attempts: list[Json], strategy: Json
 ) -> tuple[datetime | None, datetime | None]:
-    """Return the earliest start of the next attempt and the deadline for all attempts. Either can be None.
+    """Return the earliest start time of the next attempt, and the deadline for all attempts.
 
-    If there is not enough time left for another attempt, fail the node.
+    Each value is None if the retry strategy does not set it. The node is marked as failed if there is not enough time
+    left for another attempt.
 
     Raises:
         SpecError: A duration is missing or invalid.

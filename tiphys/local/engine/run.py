@@ -17,7 +17,7 @@ from tiphys.local.engine.supported import check_spec, without_nulls
 
 
 class NodeError(Exception):
-    """A node could not be run and has been marked as Error. Its parent fails with this message."""
+    """A node could not be run and has been marked as Error. The parent node fails with the same message."""
 
 
 class ParallelismReached(Exception):
@@ -29,11 +29,11 @@ class Place:
     """The position of a node in a workflow's node tree.
 
     Attributes:
-        context: Scope for template names. It is empty for the workflow's own templates, or a value such as
-            ``namespaced/<template>``.
+        context: Where template names are looked up, such as ``namespaced/<template>`` for a WorkflowTemplate. An empty
+            string means the workflow's own templates.
         boundary: ID of the enclosing Steps node.
         on_exit: Whether the node belongs to the exit handler.
-        limit: Maximum number of active nodes in the boundary, or None for no limit.
+        limit: Maximum number of active nodes in the enclosing Steps node, or None for no limit.
     """
 
     context: str
@@ -61,12 +61,12 @@ class Run:
     def copy_of(cls, workflow: Json) -> Json:
         """Return a copy of `workflow` whose metadata and status can be modified.
 
-        Specs are shared with the original. They are never modified, and they would dominate the cost of copying and
-        comparing.
+        The spec and the stored template spec are shared with the original. They are never modified, and copying and
+        comparing them would be expensive.
         """
         status = workflow.get("status") or {}
         copied = {key: value for key, value in status.items() if key != "storedWorkflowTemplateSpec"}
-        # A round trip through JSON is several times faster than copy.deepcopy.
+        # Copy through JSON, which is several times faster than `copy.deepcopy`.
         metadata, copied = json.loads(json.dumps([workflow["metadata"], copied]))
         if "storedWorkflowTemplateSpec" in status:
             copied["storedWorkflowTemplateSpec"] = status["storedWorkflowTemplateSpec"]
@@ -92,7 +92,10 @@ class Run:
         return str((self.workflow.get("spec") or {}).get("shutdown") or "")
 
     def may_execute(self, on_exit: bool) -> bool:
-        """Return whether a node may run. Stop allows only the exit handler to run, and Terminate allows no nodes."""
+        """Return whether the workflow's shutdown strategy allows a node to run.
+
+        `Stop` allows only the exit handler to run, and `Terminate` allows nothing to run.
+        """
         return not self.shutdown or (self.shutdown == "Stop" and on_exit)
 
     def wake_at(self, when: datetime) -> None:
@@ -103,7 +106,7 @@ class Run:
         return self.nodes.get(node_id(self.name, name))
 
     def add(self, name: str, kind: str, ref: Json, place: Place, phase: str, message: str = "") -> Json:
-        """Create a node. `ref` is the calling step's template or templateRef."""
+        """Create a node. `ref` contains the `template` or `templateRef` field of the step that the node runs."""
         boundary = self.nodes.get(place.boundary)
         display_name = name.removeprefix(boundary["name"]) if boundary else name
         if boundary and display_name.startswith("[") and "." in display_name:
@@ -150,7 +153,7 @@ class Run:
         return [self.nodes[key] for key in node.get("children") or [] if key in self.nodes]
 
     def outbound(self, node: Json) -> list[Json]:
-        """Return the outbound nodes of `node`, which become the parents of the next step group."""
+        """Return the last nodes in the subtree of `node`. These become the parents of the next step group."""
         if node["type"] in ("Pod", "Skipped", "Suspend"):
             return [node]
         if node["type"] == "Retry":
@@ -180,7 +183,7 @@ class Run:
                 self.globals[f"workflow.outputs.{part}.{published['name']}"] = value
 
     def resolve(self, ref: Json, context: str) -> tuple[Json, str]:
-        """Return the template that a step refers to, and the scope for template names inside it.
+        """Return the template that a step refers to, and the context for resolving template names inside that template.
 
         An external template is stored in the workflow's status on first use, so later edits do not affect the run.
 
@@ -224,7 +227,7 @@ class Run:
         """Raise ParallelismReached if the enclosing Steps node's parallelism limit does not allow another node."""
         if place.limit is None:
             return
-        # Skip retry attempts and step groups, because their Retry nodes and steps are already counted.
+        # Do not count retry attempts or step groups, because each step is already counted by its own node.
         siblings = [node for node in self._active() if node.get("boundaryID") == place.boundary]
         active = [node for node in siblings if node["type"] != "StepGroup" and not node.get("nodeFlag")]
         if len(active) >= place.limit:

@@ -14,7 +14,10 @@ from tiphys.local.engine.spec import Lookup, from_config_map
 from tiphys.local.engine.substitute import UnresolvedError, substitute
 
 Variables = dict[str, Any]
-"""Variables by name. A value is a string, a dict for an artifact, or None for a skipped output without a default."""
+"""Variable values by name.
+
+A parameter is a string and an artifact is a dict. The output of a skipped step is None if it has no default.
+"""
 
 _PURE = re.compile(r"^\{\{\s*([^{}=][^{}]*?)\s*\}\}$")
 
@@ -76,7 +79,7 @@ def template_variables(template: Json, inputs: Json) -> Variables:
         if "path" in item:
             variables[f"inputs.artifacts.{item['name']}.path"] = item["path"]
     for item in (template.get("inputs") or {}).get("artifacts") or []:
-        # The path variable is defined even if an optional artifact was not supplied.
+        # Define the path variable even for an optional artifact that was not supplied.
         variables.setdefault(f"inputs.artifacts.{item['name']}.path", item.get("path", ""))
     outputs = template.get("outputs") or {}
     for item in outputs.get("parameters") or []:
@@ -131,8 +134,8 @@ def reference(text: str) -> str | None:
 def resolve_arguments(arguments: Json | None, variables: Mapping[str, Any]) -> Json:
     """Return a step's arguments with all variables substituted.
 
-    As in Argo, an argument that only refers to a skipped step's unset output is omitted, so that the input's default
-    applies.
+    An argument is omitted if its whole value is a reference to an unset output of a skipped step. As in Argo, the
+    input's default then applies.
 
     Raises:
         UnresolvedError: A variable cannot be resolved, or an argument uses valueFrom.
@@ -200,7 +203,7 @@ def bind(template: Json, arguments: Json, variables: Mapping[str, Any], lookup: 
 
 
 def retry_variables(attempts: list[Json]) -> Variables:
-    """Return the `retries` and ``lastRetry.*`` variables for ``retryStrategy.expression``, based on `attempts`."""
+    """Compute the `retries` and ``lastRetry.*`` variables for ``retryStrategy.expression`` from the attempts so far."""
     last = attempts[-1]
     has_ended = fulfilled(last) and last.get("finishedAt") and last.get("startedAt")
     seconds = (parse_time(last["finishedAt"]) - parse_time(last["startedAt"])).total_seconds() if has_ended else 0.0

@@ -13,7 +13,7 @@ Lookup = Callable[[str, str], Json | None]
 
 
 def execution_spec(workflow: Json, lookup: Lookup) -> Json:
-    """Return the effective spec, which is the referenced template's spec overridden by the Workflow's own.
+    """Return the effective spec, in which the Workflow's own fields override those of the referenced template.
 
     As in Argo, a submitted parameter replaces the template's entire parameter definition, including its enum.
 
@@ -60,7 +60,7 @@ def _merge_by_name(base: list[Json] | None, overrides: list[Json] | None) -> lis
 
 
 def merge_arguments(base: Json | None, overrides: Json | None) -> Json:
-    """Return arguments in which the items of `overrides` replace those of the same name in `base`."""
+    """Merge two sets of arguments by name. Items in `overrides` take precedence over those in `base`."""
     arguments = {}
     for part in ("parameters", "artifacts"):
         if items := _merge_by_name((base or {}).get(part), (overrides or {}).get(part)):
@@ -69,7 +69,7 @@ def merge_arguments(base: Json | None, overrides: Json | None) -> Json:
 
 
 def parameter_values(spec: Json, submitted: Mapping[str, Any], lookup: Lookup) -> dict[str, tuple[str, bool]]:
-    """Return each workflow parameter's value, and whether it came from the template instead of the caller.
+    """Return each workflow parameter's value, with a flag that is true if the value came from the template.
 
     Raises:
         SpecError: A parameter has no value.

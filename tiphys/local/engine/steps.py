@@ -23,7 +23,7 @@ def advance_steps(run: Run, node: Json, template: Json, inner: Place, variables:
     """Advance a Steps node and return it.
 
     Args:
-        inner: Position of the template's steps in the node tree.
+        inner: Position in the node tree at which the template's steps are created.
         variables: Variables in scope inside the template.
         execute: Called for each step that is due. A step can use any template, including another Steps template.
     """

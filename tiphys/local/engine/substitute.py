@@ -23,7 +23,7 @@ class UnresolvedError(Exception):
 
 
 def substitute(value: Any, variables: Mapping[str, Any]) -> Any:
-    """Return the JSON value `value` with all tags in its strings replaced. Keys are not substituted.
+    """Return a copy of a JSON value in which every ``{{...}}`` tag has been substituted. Keys are left unchanged.
 
     Raises:
         UnresolvedError: A tag cannot be resolved.
@@ -62,7 +62,7 @@ def resolve(tag: str, variables: Mapping[str, Any]) -> str:
 
 
 def references(value: Any) -> list[str]:
-    """Return the variable names in all tags of the JSON value `value`, excluding expression tags."""
+    """Return the variable names in a JSON value's ``{{variable}}`` tags. Expression tags are ignored."""
     if isinstance(value, str):
         return [tag.strip() for tag in _TAG.findall(value) if not tag.startswith("=")]
     if isinstance(value, dict):

@@ -41,7 +41,7 @@ class WhenParser(Parser):
         return super().operand()
 
     def combine(self, name: str, left: Evaluate, right: Evaluate) -> Evaluate:
-        """Return a function for a binary operator. A single value on the right of `in` is treated as a list."""
+        """Return a function that applies a binary operator. `in` treats a scalar right operand as a one-item list."""
         if name == "in":
 
             def contained(env: Mapping[str, Any]) -> Any:

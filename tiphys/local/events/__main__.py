@@ -46,7 +46,7 @@ async def run(home: Path) -> None:
             runner = http.runner(gateway.handle, access_log=None, auto_decompress=False)
             await runner.setup()
             try:
-                # Use the platform's webhook port instead of the EventSource's, because platforms can share a machine.
+                # Ignore the EventSource's port, so that several platforms on one machine can use different ports.
                 await web.TCPSite(runner, HOST, settings.webhook_port, backlog=1024).start()
                 log.info("gateway-started", extra={"url": f"http://{HOST}:{settings.webhook_port}"})
                 await asyncio.Event().wait()

@@ -9,7 +9,7 @@ from typing import Any
 from aiohttp import StreamReader
 
 DEPTH = 16
-"""Maximum nesting depth of objects and lists. The bodies that Tiphys expects are flat."""
+"""Maximum nesting depth of objects and lists in a request body. The bodies that Tiphys expects are flat."""
 
 
 class InvalidBody(Exception):
@@ -95,5 +95,5 @@ def _depth(value: Any) -> int:
     if isinstance(value, list):
         return 1 + max(map(_depth, value), default=0)
     if isinstance(value, int):
-        float(value)  # Lua and Argo use floats for all numbers. This raises OverflowError if the value is too large.
+        float(value)  # Raise OverflowError if the number is too large for Lua and Argo, which use only floats.
     return 0

@@ -72,12 +72,15 @@ class Calendar:
 
     @property
     def moments(self) -> str:
-        """A string that identifies the schedule. If it changes, events missed before the change are not emitted."""
+        """A string that identifies the schedule and is used to detect changes to it.
+
+        Events that were missed before a schedule change are not emitted.
+        """
         excluded = ",".join(str(day) for day in sorted(self.excluded))
         return f"{self.zone.key} {self.schedule or self.interval} {excluded}"
 
     def begin(self, now: datetime, last: datetime | None) -> datetime:
-        """Return the time from which to resume events, given the startup time and the time of the last event."""
+        """Return the time after which to emit events, given the startup time (`now`) and the last event's time."""
         if not self.catch_up or last is None:
             return max(now, last or now)
         return last if self.catch_up_limit is None else max(last, now - self.catch_up_limit)
@@ -105,7 +108,7 @@ def parse(spec: dict[str, Any]) -> Calendar:
     persistence = spec.get("persistence") or {}
     catch_up, config_map = persistence.get("catchup") or {}, persistence.get("configMap") or {}
     if persistence and not config_map.get("name"):
-        # Without a ConfigMap, Argo Events silently disables persistence and catch-up.
+        # Require a ConfigMap, because Argo Events silently disables persistence and catch-up without one.
         raise CalendarError("persistence.configMap.name: missing; persistence requires a ConfigMap")
     limit = catch_up.get("maxDuration")
     calendar = Calendar(

@@ -31,13 +31,13 @@ from tiphys.local.events.worker import Worker
 log = logging.getLogger(__name__)
 
 LONGEST_SLEEP = timedelta(seconds=30)
-"""Maximum sleep between clock checks, so that a system suspend or clock change is detected."""
+"""Maximum time to sleep before checking the clock again, in case the system was suspended or the clock changed."""
 PAUSE = 2.0
-"""Retry interval in seconds for operations that must eventually succeed."""
+"""Seconds between attempts of an operation that is retried until it succeeds."""
 
 
 class CalendarSource:
-    """Runs one task for each calendar event source."""
+    """Runs the calendar event sources, each in its own task."""
 
     def __init__(self, kube: Kube, directory: Directory, store: Store, worker: Worker):
         self._kube = kube
@@ -86,15 +86,18 @@ class CalendarSource:
             last = event_time if calendar.catch_up else max(event_time, datetime.now(UTC))
 
     async def _begin(self, source: CalendarEndpoint) -> datetime:
-        """Return the time after which this calendar emits events, and record it if the calendar is new or changed."""
+        """Return the time after which this calendar's events are emitted.
+
+        If the calendar is new or has changed, that time is also saved in the store.
+        """
         calendar, uid = source.calendar, source.source["metadata"]["uid"]
         async with self._writing[uid, source.event]:
-            # The lock waits for any write that began before the calendar changed, so no event is emitted twice.
+            # Read under the lock, so that a write in progress finishes first and its event is not emitted again.
             recorded = self._store.last_calendar_event(uid, source.event)
         times = [datetime.fromtimestamp(recorded.time, UTC)] if recorded is not None else []
         if calendar.config_map and (published := await self._read_last_event_time(source)):
             times.append(published)
-        # A new schedule does not apply to the past.
+        # If the schedule has changed, start from now instead of catching up on past events.
         changed, now = recorded is not None and recorded.moments != calendar.moments, datetime.now(UTC)
         last = max([*times, now]) if changed else calendar.begin(now, max(times, default=None))
         if recorded is None or changed:
@@ -114,7 +117,7 @@ class CalendarSource:
             reasons = [f"{event['eventTime']}: {refusal.reason}", *self._directory.faults(namespace)]
             log.warning("calendar-event-ignored", extra={"calendar": source.event, "reasons": reasons})
             self._directory.record_warning(source.source, "NotTaken", "; ".join(reasons))
-        # Shield the write, so that a change to the calendar cannot interrupt it.
+        # Shield the write, because this task is cancelled if the calendar changes.
         await asyncio.shield(self._accept(source, event_time, workflows))
         if source.calendar.config_map:
             await self._publish_last_event(source, event)

@@ -18,7 +18,10 @@ MEANINGLESS = {
     "EventSource": {"service", "template", "replicas", "eventBusName"},
     "Sensor": {"template", "replicas", "eventBusName", "revisionHistoryLimit", "loggingFields"},
 }
-"""Spec fields that configure Argo Events' own pods. They are ignored, except for a Sensor's environment variables."""
+"""Spec fields that configure the pods that Argo Events would run.
+
+The gateway ignores these fields, except for a Sensor's environment variables.
+"""
 
 
 def check(manifest: dict[str, Any]) -> list[str]:
@@ -175,7 +178,7 @@ def _rate(path: str, spec: dict[str, Any] | None) -> list[str]:
         return []
     errors = _unknown(path, spec, {"unit", "requestsPerUnit"})
     if (spec.get("unit") or "") not in UNITS:
-        # Argo Events silently treats an unknown unit as Second.
+        # Reject an unknown unit, which Argo Events would silently treat as `Second`.
         errors.append(f"{path}.unit: {spec['unit']!r}; expected Second, Minute or Hour")
     number = spec.get("requestsPerUnit")
     if not isinstance(number, int) or isinstance(number, bool) or number < 1:

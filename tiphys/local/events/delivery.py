@@ -15,7 +15,7 @@ from tiphys.local.events.calendar import parse_duration
 UNITS = {"": 1.0, "Second": 1.0, "Minute": 60.0, "Hour": 3600.0}
 """Length in seconds of each rate limit unit."""
 SLACK = 10
-"""Number of additional attempts allowed in a burst after an idle period."""
+"""Number of extra attempts that the rate limiter allows in a burst after an idle period."""
 
 
 @dataclass(frozen=True)
@@ -26,7 +26,7 @@ class Backoff:
         steps: Total number of attempts.
         pause: Delay before the second attempt, in seconds.
         factor: Multiplier for each subsequent delay.
-        jitter: Maximum fraction of a delay that is added to it at random.
+        jitter: Maximum random increase of each delay, as a fraction of the delay.
     """
 
     steps: int = 1

@@ -36,7 +36,7 @@ class HttpProblem(Exception):
 
 
 class Gateway:
-    """Serves the webhooks of the EventSources in a directory, and stores the workflows that they trigger."""
+    """Serves the webhooks of the EventSources, and stores the workflows that their events trigger."""
 
     def __init__(self, kube: Kube, directory: Directory, store: Store, worker: Worker):
         self._kube = kube
@@ -88,7 +88,7 @@ class Gateway:
             return await self._accept(endpoint, event)
         except EventIgnored as ignored:
             if endpoint.is_github or endpoint.metadata.get("may-be-ignored") == "true":
-                # GitHub sends pings and other event types, and Alertmanager sends resolved alerts. Neither is an error.
+                # Some filtered events are expected, such as GitHub pings and resolved Alertmanager alerts.
                 return {"ignored": ignored.reason}
             raise HttpProblem(400, ignored.reason) from ignored
 
@@ -158,7 +158,7 @@ class Gateway:
         )
 
     async def _start(self, triggered: TriggeredWorkflow) -> dict[str, Any]:
-        """Store a Workflow, or report a duplicate if it has already been stored or created."""
+        """Store a Workflow, or report it as a duplicate if it has already been stored or created."""
         workflow = triggered.workflow
         meta, name = workflow["metadata"], workflow["spec"]["workflowTemplateRef"]["name"]
         run_name = meta.get("name")

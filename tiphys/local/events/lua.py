@@ -15,7 +15,10 @@ from lupa.lua51 import LuaError, LuaMemoryError, LuaRuntime, lua_type
 
 MEMORY_BYTES = 16 * 1024 * 1024
 INSTRUCTIONS = 2_000_000
-"""Instruction limit per script, equal to a few tens of milliseconds. Tiphys's filters need a few thousand."""
+"""Maximum number of Lua instructions per script run.
+
+Reaching the limit takes a few tens of milliseconds. Tiphys's filters need only a few thousand instructions.
+"""
 
 _HARNESS = """
 local limit, source, getenv = ...
@@ -98,7 +101,7 @@ def run(script: str, event: dict[str, Any], environment: Mapping[str, str] | Non
         reason = sandbox.reason
         return ScriptResult(_to_value(value), reason if isinstance(reason, str) else None)
     except (LuaError, LuaMemoryError, UnicodeDecodeError) as error:
-        # The first line is the error message. The rest is a traceback of the harness.
+        # Keep only the first line of the error. The rest is a traceback of the sandbox code.
         raise ScriptError(str(error).partition("\n")[0] or "the script exceeded its memory limit") from error
 
 

@@ -1,6 +1,7 @@
 """Runs the resource watches of EventSources, emitting the same events as Argo Events.
 
-See pkg/eventsources/sources/resource/start.go in argo-events. As there, changes are lost while the gateway is down.
+See pkg/eventsources/sources/resource/start.go in argo-events. As in Argo Events, changes that occur while the gateway
+is down are lost.
 """
 
 from __future__ import annotations
@@ -22,13 +23,13 @@ EVENT_TYPES = {"ADDED": "ADD", "MODIFIED": "UPDATE", "DELETED": "DELETE"}
 
 
 def resource_event(change: str, obj: Object, old: Object | None) -> Object:
-    """Return the data of the event for a change of a pod. Only an UPDATE has the old object."""
+    """Return the event payload for a pod change. `oldBody` is set only for an UPDATE."""
     body = {"body": obj, "oldBody": old if change == "UPDATE" else None}
     return {"type": change, **body, "group": "", "version": "v1", "resource": "pods"}
 
 
 class ResourceSource:
-    """Runs one task for each watch."""
+    """Runs the resource event sources, each in its own task."""
 
     def __init__(self, kube: Kube, directory: Directory, store: Store, worker: Worker):
         self._kube = kube

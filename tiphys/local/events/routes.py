@@ -47,7 +47,7 @@ class Endpoint:
 
 @dataclass(frozen=True)
 class CalendarEndpoint:
-    """A calendar event source, identified by its EventSource (`source`) and its name (`event`)."""
+    """A calendar of an EventSource. `source` is the EventSource, and `event` is the calendar's name within it."""
 
     source: Object
     event: str
@@ -56,7 +56,9 @@ class CalendarEndpoint:
 
 @dataclass(frozen=True)
 class Watch:
-    """A resource event source for pods, identified by its EventSource (`namespace`, `source`) and its name (`event`).
+    """A resource event source that watches pods.
+
+    `namespace` and `source` identify the EventSource, and `event` is the name of the watch within it.
 
     Attributes:
         watched_namespace: Namespace of the pods, or an empty string for all namespaces.
@@ -97,7 +99,7 @@ def calendars(sources: list[Object]) -> dict[tuple[str, str], CalendarEndpoint]:
 
 
 def endpoints(sources: list[Object]) -> dict[str, Endpoint]:
-    """Return the webhook endpoints, keyed by path. If two paths conflict, the older EventSource wins."""
+    """Return the webhook endpoints by path. If two EventSources use the same path, the older one takes precedence."""
     by_path: dict[str, Endpoint] = {}
     for source in sorted(
         sources, key=lambda source: (source["metadata"].get("creationTimestamp") or "", key_of(source))
@@ -162,7 +164,10 @@ class Directory:
         ]
 
     def faults(self, namespace: str) -> list[str]:
-        """Return the first error of each rejected Sensor in a namespace, to help explain unhandled events."""
+        """Return the first validation error of each rejected Sensor in a namespace.
+
+        These errors help explain why an event did not trigger a workflow.
+        """
         return [
             f"{kind} {name}: {faults[0]}"
             for (kind, object_namespace, name), faults in sorted(self.refused.items())
@@ -185,7 +190,7 @@ class Directory:
     async def _find(self, informer: Informer, resource: str, namespace: str, name: str) -> Object | None:
         found = informer.objects.get((namespace, name))
         if found is None:
-            # The object may have been created so recently that the watch has not delivered it yet.
+            # Query the API server, in case the object is too new to be in the cache.
             try:
                 found = await self._kube.get(resource, name, namespace)
             except NotFound:

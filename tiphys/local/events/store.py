@@ -76,13 +76,13 @@ class Accepted:
 
 @dataclass(frozen=True)
 class CalendarEvent:
-    """One occurrence of a calendar.
+    """One event that a calendar has emitted.
 
     Attributes:
         source: UID of the EventSource.
         event: Name of the calendar within the EventSource.
         time: Scheduled time in seconds since the epoch.
-        moments: The calendar's schedule identifier (`Calendar.moments`) when the event occurred.
+        moments: Identifier of the schedule that was in effect at the time of the event. See `Calendar.moments`.
     """
 
     source: str
@@ -122,7 +122,7 @@ class Store:
         self._database.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;" + _SCHEMA)
         columns = {row[1] for row in self._database.execute("PRAGMA table_info(accepted)")}
         for column in ("letter", "delivery"):
-            if column not in columns:  # The database was created by an older version.
+            if column not in columns:  # Migrate a database that an older version created.
                 self._database.execute(f"ALTER TABLE accepted ADD COLUMN {column} TEXT")
         self._database.execute(
             "DELETE FROM accepted WHERE created IS NOT NULL AND accepted < ?", (time.time() - KEEP_SECONDS,)
@@ -201,12 +201,12 @@ class Store:
         await asyncio.shield(self._write())
 
     async def refused(self, identity: int) -> None:
-        """Delete a Workflow that could not be created, so that its name can be used again."""
+        """Delete the record of a Workflow that could not be created, so that its name can be used again."""
         self._forgotten.append(identity)
         await asyncio.shield(self._write())
 
     def _write(self) -> asyncio.Task[None]:
-        """Flush pending writes in a separate task, so that cancelling one caller does not affect the others."""
+        """Flush the pending writes in a shared task, so that cancelling one caller does not cancel the write."""
         if self._writing is None or self._writing.done():
             self._writing = asyncio.create_task(self._write_all())
         return self._writing
@@ -263,8 +263,8 @@ class Store:
             if prefix is not None:
                 meta["name"] = prefix + "".join(secrets.choice(SUFFIX_ALPHABET) for _ in range(5))
             text = json.dumps({**workflow, "metadata": meta})
-            # SQLite reuses the highest row ID after that row is deleted.
-            # Generate unique IDs here instead, because they also identify tasks and dead letters.
+            # Generate the row ID here, because SQLite would reuse the highest ID after its row is deleted.
+            # IDs must never be reused, because they also identify tasks and dead letters.
             self._last = max(self._last + 1, time.time_ns())
             dead_letter, delivery = json.dumps(pending.dead_letter), json.dumps(pending.delivery)
             row = self._database.execute(

@@ -28,7 +28,7 @@ class EventRefused(Exception):
 
 
 class EventIgnored(EventRefused):
-    """An event is valid, but every Sensor that listens for it filtered it out without giving a reason."""
+    """A valid event was filtered out by every Sensor that listens for it, and no filter gave a reason."""
 
 
 @dataclass(frozen=True)
@@ -138,7 +138,7 @@ def _resource(sensor: Object, template: Object, event: Object) -> Object:
             ) from error
     meta = resource["metadata"]
     if not meta.get("name"):
-        # The API server treats an empty name as unset.
+        # Remove an empty name, which the API server would also treat as unset.
         meta.pop("name", None)
     meta.setdefault("namespace", sensor["metadata"]["namespace"])
     labels = {

@@ -1,8 +1,9 @@
 """Creates each accepted Workflow exactly once, retrying for as long as necessary.
 
-Argo Events sends an event to the dead letter trigger when its retries are exhausted, regardless of the error. This
-worker counts only requests that the API server rejects, and retries indefinitely while the server is unreachable or
-reports a temporary error. A trigger without a dead letter is always retried, unless its name is already in use.
+Argo Events sends an event to the dead letter trigger when its retries are exhausted, regardless of the error. In this
+worker, only requests that the API server rejects use up retries. The worker retries indefinitely while the server is
+unreachable or reports a temporary error. If a trigger has no dead letter trigger, rejected requests are also retried
+indefinitely, unless the Workflow's name is already in use.
 """
 
 from __future__ import annotations
@@ -38,8 +39,8 @@ class Failure:
 
     Attributes:
         reason: Error message from the API server.
-        lasts: Whether the server rejected the request, so that a retry is unlikely to succeed.
-        is_taken: Whether a different run already uses the name, so that a retry cannot succeed.
+        lasts: Whether the server rejected the request. If so, a retry is unlikely to succeed.
+        is_taken: Whether a different Workflow already has the name. If so, a retry cannot succeed.
     """
 
     reason: str
@@ -170,7 +171,10 @@ class Worker:
         return None
 
     async def _compare_existing(self, resource: str, body: dict[str, Any], reason: str) -> Failure | None:
-        """Compare the existing object with `body`. Return None if they match, as after a crash, or a Failure if not."""
+        """Check whether the object that already exists matches `body`. Return None if it does, or a Failure otherwise.
+
+        The objects match if an earlier attempt created the object, for example just before a crash.
+        """
         if resource != "workflows":
             return None
         try:

@@ -1,4 +1,4 @@
-"""Allocate pod IP addresses from one pool per node, reusing released addresses as late as possible."""
+"""Allocate pod IP addresses from one pool per node. A released address is reused as late as possible."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 from tiphys.local.process.settings import Settings
 
 LAST_HOST = 253
-"""Highest host number for a pod. Host 254 is the node's own address."""
+"""Highest last octet of a pod address. The address that ends in .254 belongs to the node."""
 
 
 class AddressesExhausted(Exception):
@@ -38,7 +38,7 @@ class Addresses:
             self._last = {}
 
     def claim(self, address: str, uid: str) -> bool:
-        """Reserve the previous IP address of pod `uid`. Return False if it is now assigned to another pod."""
+        """Reserve the IP address that pod `uid` had before. Return False if another pod now has that address."""
         return self._owners.setdefault(address, uid) == uid
 
     def allocate(self, node: str, uid: str) -> str:

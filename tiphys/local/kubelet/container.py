@@ -78,7 +78,7 @@ class Container:
         self._process: ContainerProcess | None = None
         self._probes: asyncio.Task[None] | None = None
         self._stopping = asyncio.Event()
-        # A failed probe stops the container in a separate task, because the probe task is cancelled on process exit.
+        # A separate task handles a failed probe, because the probe task is cancelled when the process exits.
         self._killer: asyncio.Task[None] | None = None
         self.state: dict[str, Any] = {
             "waiting": {"reason": "PodInitializing" if pod["spec"].get("initContainers") else "ContainerCreating"}
@@ -208,11 +208,11 @@ class Container:
         self._view.changed()
 
     async def _discard_unstarted_run(self) -> None:
-        """Discard a container run that the previous kubelet recorded but did not start."""
+        """Discard the latest container run if the previous kubelet recorded it but exited before starting it."""
         container_id = self.record.container_id
         if ContainerProcess.began(self._base, container_id):
             return
-        # The shim may be starting right now, so kill it and check again.
+        # The shim may be about to start the program. Kill the shim first, and then check again.
         await ContainerProcess(self._base, container_id, 0, self.record.started_at).clean()
         if not ContainerProcess.began(self._base, container_id):
             self.record.undo()
@@ -264,11 +264,11 @@ class Container:
             return
         exit_task = asyncio.create_task(process.wait())
         await self._pre_stop(exit_task, deadline)
-        # Right after a start, the shim may not have written the program's PID yet.
+        # Retry the signal, because the shim of a container that has just started may not have written the PID yet.
         while not exit_task.done() and not process.signal(signal.SIGTERM) and deadline.left():
             await asyncio.wait({exit_task}, timeout=0.01)
         while not exit_task.done() and deadline.left():
-            # Wait in short intervals, because a second deletion may move the deadline.
+            # Wait in short intervals, because another delete request may shorten the grace period.
             await asyncio.wait({exit_task}, timeout=min(deadline.left(), 0.25))
         if not exit_task.done():
             await process.kill()
@@ -291,7 +291,7 @@ class Container:
             failure = "" if exit_task.done() else "timed out at the end of the grace period"
         if failure:
             self._view.event("FailedPreStopHook", f"preStop hook of container {self.name} failed: {failure}", "Warning")
-        # As in Kubernetes, allow two more seconds for SIGTERM if the hook used up the grace period.
+        # Like Kubernetes, give the process two seconds to handle SIGTERM if the hook used up the grace period.
         deadline.at = max(deadline.at, time.monotonic() + 2.0) if not deadline.left() else deadline.at
 
     async def _run_hook(self, hook: Mapping[str, Any], seconds: float) -> str:
@@ -347,7 +347,7 @@ class Container:
         """Stop the container after a failed startup or liveness probe. The restart policy then applies."""
         self._view.event("Unhealthy", f"{kind} probe failed: {message}", "Warning")
         if self._stopping.is_set():
-            return False  # the pod is already stopping and has its own deadline
+            return False  # The container is already being stopped, with the pod's grace period.
         self._view.event("Killing", f"Container {self.name} failed {kind.lower()} probe, will be restarted", "Normal")
         probe = self._spec[f"{kind.lower()}Probe"]
         grace = probe.get("terminationGracePeriodSeconds")

@@ -1,6 +1,6 @@
 """Resolve a container's environment, command and arguments from its spec, as Kubernetes does.
 
-These are pure functions of the pod and of the ConfigMaps and Secrets that `references` lists for it.
+The functions are pure. The caller fetches the ConfigMaps and Secrets that `references` lists, and passes them in.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ def resolve(
 
     Args:
         pod: The Pod object, with ``status.podIP`` set.
-        objects: The existing ConfigMaps and Secrets among those that `references` returned.
+        objects: The ConfigMaps and Secrets that the container refers to. Missing objects are omitted.
         services: The result of `service_variables`, used to expand references in values.
 
     Raises:
@@ -144,7 +144,7 @@ def _env_from(source: Object, objects: Mapping[Reference, Object]) -> dict[str, 
     return {
         prefix + key: value.decode()
         for key, value in contents(obj).items()
-        if _NAME.fullmatch(prefix + key)  # like Kubernetes, skip keys that are not valid variable names
+        if _NAME.fullmatch(prefix + key)  # Like Kubernetes, skip keys that are not valid variable names.
     }
 
 

@@ -86,7 +86,7 @@ def launch(
             )
         return Launch(resolved["command"] + resolved["args"])
     if image.startswith(MYSQL):
-        from tiphys.local.containers import images  # imported lazily because most pods do not need it
+        from tiphys.local.containers import images  # Imported lazily, because most pods do not need it.
 
         return images.launch(resolved, dict(pod), dict(mounts), home)
     raise UnknownImage(image)

@@ -36,7 +36,7 @@ class Kubelet:
         self._started = False
 
     async def run(self) -> None:
-        """Run until cancelled. Pod processes keep running afterwards."""
+        """Run the kubelet until cancelled. The pods' processes keep running after it exits."""
         self._pods.on_change(self._on_pod_change)
         background = [
             asyncio.create_task(self._pods.run()),
@@ -78,10 +78,10 @@ class Kubelet:
         try:
             worker = PodWorker(self._kube, self._settings, self._addresses, pod)
         except Exception:
-            # A failure for one pod must not prevent the others from running.
+            # Log the error and continue, so that one bad pod does not prevent other pods from running.
             log.exception("pod-rejected", extra={"pod": pod["metadata"]["name"], "uid": uid})
             return
-        # A terminating pod with the same name uses the same volumes, so it must finish first.
+        # Make the new pod wait for a terminating pod with the same name, because both use the same volumes.
         predecessors = [self._ended[other.uid] for other in self._workers.values() if other.key == worker.key]
         self._workers[uid] = worker
         self._ended[uid] = asyncio.Event()

@@ -12,7 +12,7 @@ from typing import Any
 FIRST_BACK_OFF = 10.0
 LONGEST_BACK_OFF = 300.0
 STABLE_SECONDS = 600.0
-"""Run time after which a container's back-off is reset."""
+"""How long a container must run before its restart back-off is reset."""
 
 
 @dataclass

@@ -1,8 +1,9 @@
 """Isolate pods from the network by repeatedly scanning for their sockets and setting a TCP-MD5 key on each.
 
-The only state is the keys in the kernel's sockets. After a restart, the kubelet determines from the NetworkPolicies
-which pods to isolate and heals all others. While the kubelet is down, blocked connections and new inbound connections
-stay blocked. New outbound connections are not blocked until the kubelet is back.
+Nothing is saved to disk, because the kernel keeps the keys on the sockets. After a restart, the kubelet isolates the
+pods that the NetworkPolicies select, and removes the keys from all other pods. While the kubelet is down, blocked
+connections and new inbound connections stay blocked. New outbound connections are not blocked until the kubelet is
+back.
 """
 
 from __future__ import annotations
@@ -23,20 +24,26 @@ from tiphys.local.process.proc_stat import read_stat
 log = logging.getLogger(__name__)
 
 SCAN_SECONDS = 0.004
-"""Interval between scans of an isolated pod's sockets. A new connection can leak traffic for this long."""
+"""Interval between scans of an isolated pod's sockets. A new connection is not blocked until the next scan."""
 WALK_SECONDS = 0.025
 """Interval between searches for new processes in isolated pods."""
 SETTLED_SECONDS = 1.0
-"""Age below which a process is checked again, because it receives the pod's environment only after exec."""
+"""Age in seconds after which a process without a pod's environment is no longer checked.
+
+Younger processes are checked again, because a process gets the pod's environment only when it calls exec.
+"""
 HELD = 150
 """Maximum number of duplicated sockets kept per pod. See `_Partition.held_sockets`."""
 HEAL_PAUSES = (0.0, 0.05, 0.5)
-"""Delay in seconds before each pass that removes TCP-MD5 keys. Later passes catch newly accepted connections."""
+"""Delay in seconds before each pass that removes a pod's TCP-MD5 keys.
+
+Several passes are needed, because a connection that is accepted during a pass can inherit the key.
+"""
 
 keys: dict[str, bytes] = {}
 """The TCP-MD5 key of each isolated pod, by address.
 
-Probes use these keys, because a node can always reach its own pods.
+Probes use these keys to reach isolated pods, because a NetworkPolicy never blocks traffic from a pod's own node.
 """
 
 
@@ -69,9 +76,9 @@ class _Partition:
 
 
 class PartitionEnforcer:
-    """Isolates pods and heals their partitions, using a thread that runs only while any pod is isolated.
+    """Isolates pods from the network and reconnects them. Its thread runs only while at least one pod is isolated.
 
-    `pods` is the parent of the pod directories.
+    `pods` is the directory that contains the pod directories.
     """
 
     def __init__(self, pods: Path) -> None:
@@ -86,27 +93,30 @@ class PartitionEnforcer:
         self._closed = False
 
     def set(self, addresses: Mapping[str, str]) -> None:
-        """Set the pods to isolate, as a mapping of UID to address. Returns immediately; call `settle` to wait."""
+        """Set the pods to isolate, as a mapping of UID to address.
+
+        This method returns immediately. Call `settle` to wait until the change has taken effect.
+        """
         with self._lock:
             for address in set(self._requested.values()) - set(addresses.values()):
                 keys.pop(address, None)
             self._requested = dict(addresses)
             self._errors = {uid: error for uid, error in self._errors.items() if uid in addresses}
             keys.update({address: key_of(uid) for uid, address in addresses.items() if address})
-            # A new thread also heals the partitions that a crashed thread left behind.
+            # Start a thread even if no pod is to be isolated, in case a crashed thread left pods isolated.
             if (addresses or self._partitions) and (self._thread is None or not self._thread.is_alive()):
                 self._thread = threading.Thread(target=self._run, name="partition-enforcer", daemon=True)
                 self._thread.start()
             self._changed.notify_all()
 
     def settle(self, seconds: float = 30.0) -> dict[str, str]:
-        """Wait for the last `set` call to take effect. Return errors for pods that cannot be isolated, by UID."""
+        """Wait for the last `set` call to take effect. Return the error of each pod that cannot be isolated, by UID."""
         with self._lock:
             self._changed.wait_for(self._settled, seconds)
             return dict(self._errors)
 
     def close(self) -> None:
-        """Stop the thread. Isolated pods stay isolated, and the next kubelet takes them over."""
+        """Stop the thread. Isolated pods stay isolated until the next kubelet takes over."""
         with self._lock:
             self._closed = True
             self._changed.notify_all()
@@ -124,7 +134,7 @@ class PartitionEnforcer:
                 count += _unsign_all(pids)
             healed += count
             if not count and not pause:
-                break  # most pods were never isolated
+                break  # Skip the later passes if the first pass found no keys, which is the usual case.
         return healed
 
     def obstacle(self, uid: str) -> str:
@@ -166,7 +176,7 @@ class PartitionEnforcer:
             for partition in [*self._partitions.values(), *new]:
                 self._scan(partition)
             if new:
-                # A partially isolated pod is healed in the next iteration.
+                # Register a pod even if its isolation failed partway, so that the next iteration removes its keys.
                 with self._lock:
                     self._partitions |= {partition.uid: partition for partition in new}
                     self._changed.notify_all()
@@ -212,7 +222,7 @@ class PartitionEnforcer:
             with self._lock:
                 self._errors[partition.uid] = str(error)
                 self._changed.notify_all()
-        except OSError as error:  # for example, file descriptors ran out; the next scan retries
+        except OSError as error:  # For example, too many open files. The next scan tries again.
             log.error("partition-scan-failed", extra={"uid": partition.uid, "error": str(error)})
 
     def _sign(self, partition: _Partition, inode: int, connection: socket.socket, key: bytes) -> None:
@@ -235,7 +245,11 @@ class PartitionEnforcer:
             partition.leaked_bytes.append(leaked)
 
     def _heal_partition(self, partition: _Partition) -> None:
-        """Heal a pod's network partition. Start with the duplicated sockets, whose originals may be closed by now."""
+        """End a pod's isolation by removing the TCP-MD5 keys from its sockets.
+
+        The duplicates in `held_sockets` are handled first, because the pod may have closed its own descriptors for
+        them.
+        """
         for connection in partition.held_sockets.values():
             tcp_md5.unsign(connection)
             connection.close()
@@ -259,7 +273,9 @@ class PartitionEnforcer:
 def processes(
     markers: Mapping[str, bytes], pids: Iterable[int] | None = None, sessions: Mapping[str, set[int]] | None = None
 ) -> dict[str, set[int]]:
-    """Return the running PIDs of each pod by UID, matched by an environment variable or by session.
+    """Return the PIDs of each pod's running processes, by pod UID.
+
+    A process belongs to a pod if it has the pod's environment variable or is in one of the pod's sessions.
 
     Args:
         markers: For each pod UID, the ``NAME=value`` entry that its processes have in their environment.
@@ -272,7 +288,7 @@ def processes(
             with open(f"/proc/{pid}/environ", "rb") as file:
                 variables = file.read().split(b"\0")
         except OSError:
-            continue  # the process has exited or belongs to another user
+            continue  # The process has exited or belongs to another user.
         for uid, marker in markers.items():
             session_ids = sessions.get(uid) if sessions else None
             if marker in variables or (session_ids and (stat := read_stat(pid)) and stat.session in session_ids):
@@ -286,7 +302,7 @@ def _running_pids() -> set[int]:
 
 
 def _is_settled(pid: int) -> bool:
-    """Return whether a process is old enough that its environment reliably identifies its pod."""
+    """Return whether a process is old enough to have called exec, so that its environment identifies its pod."""
     stat = read_stat(pid)
     age = time.clock_gettime(time.CLOCK_BOOTTIME) - stat.started / os.sysconf("SC_CLK_TCK") if stat else 0.0
     return age > SETTLED_SECONDS

@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 
 SLOW_START_SECONDS = 0.2
 CACHED_SECONDS = 1.0
-"""Timeout for refreshing a cached ConfigMap or Secret, after which the cached copy is used."""
+"""Timeout for refreshing a cached ConfigMap or Secret. If the request times out, the cached copy is used."""
 
 FINISHED = ("Succeeded", "Failed")
 
@@ -79,7 +79,10 @@ class PodWorker:
             self._request_stop(self._grace() if grace is None else float(grace))
 
     def removed(self) -> None:
-        """Stop the pod immediately because its Pod object was force-deleted or was deleted by this worker."""
+        """Stop the pod immediately, because its Pod object no longer exists.
+
+        The object was either force-deleted or deleted by this worker.
+        """
         self._writer.gone = True
         self._writer.mark()
         self._removed.set()
@@ -110,7 +113,7 @@ class PodWorker:
                 await writer
 
     async def _run_until_finished(self, predecessor_ended: asyncio.Event | None) -> None:
-        """Run the containers until the pod finishes or is stopped. All of its processes have exited on return."""
+        """Run the containers until the pod finishes or is stopped. Return only after all processes have exited."""
         for container in (*self._init, *self._main):
             container.adopt()
         run_task = asyncio.create_task(self._run_containers(predecessor_ended))
@@ -167,7 +170,7 @@ class PodWorker:
         self._stopped = True
         containers = [*self._init, *self._main]
         await asyncio.gather(*(container.stop(deadline) for container in containers))
-        # Do not start more containers if the pod was waiting for its predecessor or was between init containers.
+        # If no container is running, the task may still be waiting to start one, so cancel it after a second.
         if not any("running" in container.state for container in containers):
             finished, _ = await asyncio.wait({run_task}, timeout=1.0)
             if not finished:
@@ -204,7 +207,7 @@ class PodWorker:
             except (Unreachable, TimeoutError):
                 if cached is None:
                     raise
-                return cached  # allows restarting a container while the API server is unavailable
+                return cached  # Use the cached copy, so that containers can restart during an API server outage.
             self._fetched[reference] = obj
             return obj
 
@@ -222,7 +225,7 @@ class PodWorker:
             except NotFound:
                 self._removed.set()
             except ApiError as error:
-                if error.status == 409:  # the name now belongs to a new pod, so this pod is already deleted
+                if error.status == 409:  # The UID does not match, so this pod has been deleted and replaced.
                     self._removed.set()
                     return
                 log.info("pod-removal-delayed", extra={"pod": "/".join(self.key), "error": str(error)})
@@ -230,7 +233,7 @@ class PodWorker:
                 delay = min(delay * 2, 5.0)
 
     def _request_stop(self, grace: float) -> None:
-        # Allow at least one second, as the Kubernetes kubelet does even for a forced deletion.
+        # Give the processes at least one second to exit, as Kubernetes does even for a forced deletion.
         # The start time of the grace period is saved in a file, so that a kubelet restart does not extend it.
         remaining = max(1.0, self.file.stop_began() + grace - time.time())
         if self._deadline is None:

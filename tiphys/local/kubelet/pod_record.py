@@ -11,7 +11,7 @@ FILE = "pod.json"
 
 
 class PodRecord:
-    """A pod's address, start time and stop request time, preserved across kubelet restarts."""
+    """The pod state that survives a kubelet restart: IP address, start time and time of the first stop request."""
 
     def __init__(self, path: Path, values: dict[str, Any]):
         self._path, self._values = path, values
@@ -42,7 +42,7 @@ class PodRecord:
         self._save()
 
     def stop_began(self) -> float:
-        """Return the Unix time of the first request to stop the pod. The first call records the current time."""
+        """Return the Unix time at which the pod was first asked to stop. The first call saves the current time."""
         if "stop_began" not in self._values:
             self._values["stop_began"] = time.time()
             self._save()

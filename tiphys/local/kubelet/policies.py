@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 
 Object = dict[str, Any]
 ANNOTATION = "tiphys.dev/network-policies"
-"""Pod annotation that explains why the pod cannot be isolated. The `partition` drill checks it before starting."""
+"""Pod annotation that explains why the pod cannot be isolated. The `partition` drill checks for it before starting."""
 
 NOT_ENFORCED = (
     "This policy is not enforced, because the local platform supports only policies that deny all ingress and egress"
@@ -47,7 +47,7 @@ def not_enforced(policy: Object) -> str:
 
 
 def cut_off(policies: Collection[Object], pods: Collection[Object], nodes: Collection[str]) -> dict[str, Object]:
-    """Return the unfinished pods on `nodes` that an enforceable policy selects, by UID."""
+    """Return the unfinished pods on `nodes` that are selected by an enforceable policy, keyed by UID."""
     selected = {}
     enforced = [policy for policy in policies if not not_enforced(policy)]
     for pod in pods:
@@ -78,7 +78,7 @@ class NetworkPolicies:
         self._checked: dict[str, tuple[str, ...]] = {}
 
     async def run(self) -> None:
-        """Enforce policies until cancelled. Isolated pods then stay isolated until the kubelet runs again."""
+        """Enforce policies until cancelled. Isolated pods stay isolated while the kubelet is down."""
         self._policies.on_change(self._wake)
         self._pods.on_change(self._wake)
         watch_task = asyncio.create_task(self._policies.run())
@@ -104,13 +104,13 @@ class NetworkPolicies:
         return cut_off(self._policies.objects.values(), self._pods.objects.values(), self._nodes)
 
     async def _heal_leftovers(self) -> None:
-        """Heal the partitions of pods whose policy was deleted while the kubelet was down."""
+        """End the isolation of pods whose NetworkPolicy was deleted while the kubelet was down."""
         isolated = self._isolated_pods()
         others = [pod["metadata"]["uid"] for pod in self._pods.objects.values()]
         others = [uid for uid in others if uid not in isolated]
         try:
             healed = await asyncio.to_thread(self._partitions.heal, others)
-        except Exception as error:  # a failure here must not stop the kubelet's other tasks
+        except Exception as error:  # A failure here must not stop the kubelet's other tasks.
             log.warning("partition-check-failed", extra={"error": str(error)})
             return
         if healed:
@@ -139,7 +139,10 @@ class NetworkPolicies:
                     )
 
     async def _check(self) -> None:
-        """Record in an annotation why a pod cannot be isolated, even before any NetworkPolicy selects the pod."""
+        """Check whether each pod can be isolated, and record the reason in a pod annotation if it cannot.
+
+        Pods are checked even if no NetworkPolicy selects them yet.
+        """
         uids: set[str] = set()
         for pod in [*self._pods.objects.values()]:
             uid, status = pod["metadata"]["uid"], pod.get("status") or {}

@@ -48,7 +48,11 @@ class Count:
         return cls(int(probe.get("successThreshold") or 1), int(probe.get("failureThreshold") or 3))
 
     def add(self, healthy: bool) -> bool | None:
-        """Count one result. Return True or False once a threshold is reached, and None before that."""
+        """Record one probe result.
+
+        Return True if the success threshold has been reached, False if the failure threshold has been reached, and None
+        otherwise.
+        """
         self.successes, self.failures = (self.successes + 1, 0) if healthy else (0, self.failures + 1)
         if self.successes >= self.success_threshold:
             return True
@@ -131,7 +135,7 @@ async def watch(
 
 
 def _socket(address_info: tuple[Any, ...]) -> socket.socket:
-    """Create a socket for a getaddrinfo entry, signed if necessary so that it can reach an isolated pod."""
+    """Create a socket for a `getaddrinfo` entry. If the target is an isolated pod, set that pod's TCP-MD5 key."""
     family, kind, protocol, _, address = address_info
     connection = socket.socket(family, kind, protocol)
     if (key := partition.keys.get(address[0])) is not None:
@@ -154,7 +158,7 @@ async def _http(action: Object, target: Target) -> tuple[bool, str]:
     scheme = (action.get("scheme") or "HTTP").lower()
     url = f"{scheme}://{host}:{port}/{(action.get('path') or '/').lstrip('/')}"
     headers = {item["name"]: item["value"] for item in action.get("httpHeaders") or []}
-    verify = scheme != "https"  # like the real kubelet, do not verify certificates
+    verify = scheme != "https"  # Like the real kubelet, do not verify certificates.
     async with (
         aiohttp.ClientSession(connector=aiohttp.TCPConnector(socket_factory=_socket)) as session,
         session.get(url, headers=headers, ssl=verify, allow_redirects=False) as response,

@@ -17,7 +17,7 @@ _MARK = f"{CONTAINER_VARIABLE}=".encode()
 def members(container_id: str, session: int | None = None) -> list[int]:
     """Return the running PIDs that have the container's ID in their environment or belong to its session.
 
-    The ID finds daemons that left the session. The session finds processes that cleared their environment.
+    Both checks are needed, because a daemon can leave the session and a process can clear its environment.
     """
     found = []
     for name in os.listdir("/proc"):
@@ -50,7 +50,7 @@ def _container_id_of(name: str) -> str:
     try:
         handle = os.open(f"/proc/{name}/environ", os.O_RDONLY)
     except OSError:
-        return ""  # the process has exited or belongs to another user
+        return ""  # The process has exited or belongs to another user.
     try:
         environment = os.read(handle, 1 << 20)
     except OSError:

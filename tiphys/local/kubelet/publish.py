@@ -1,8 +1,8 @@
 """Keep a pod's status up to date in the API server without overwriting changes by other clients.
 
-The whole status is replaced, conditional on its resourceVersion. If another client sets a condition in the meantime,
-the write conflicts and is retried with that condition included. If another client overwrites the kubelet's fields, the
-watch detects it and they are restored.
+Each write replaces the whole status, and succeeds only if the pod's `resourceVersion` is unchanged. If another client
+sets a condition in the meantime, the write conflicts and is retried with that condition included. If another client
+overwrites the kubelet's fields, the kubelet sees the change through its watch and restores them.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ class ContainerRecord:
         started_at: Unix time at which the latest run started.
         terminated: The latest run's terminated state in API format, or None while it is running.
         last: The previous run's terminated state, if any.
-        next_pause: Delay in seconds for the restart after the upcoming one. See `BackOff`.
+        next_pause: Back-off delay in seconds to apply the next time that the container exits. See `BackOff`.
         resume_at: Unix time at which the container may be restarted.
     """
 
@@ -46,8 +46,8 @@ class ContainerRecord:
     def load(cls, base: Path) -> ContainerRecord:
         """Read the record from ``<base>.run.json``, or return an empty record if the file does not exist.
 
-        If the file is corrupt, the latest run is recovered from the shim's file. A running container must be adopted,
-        because starting a second instance would use the same volumes.
+        If the file is corrupt, the latest run is recovered from the shim's file. This lets the kubelet adopt a
+        container that is still running, instead of starting a second instance on the same volumes.
         """
         path = Path(f"{base}.run.json")
         try:
@@ -77,7 +77,7 @@ class ContainerRecord:
         self.save()
 
     def undo(self) -> None:
-        """Undo `begin` if the kubelet exited before it could start the container."""
+        """Revert `begin`. This is needed if the kubelet recorded a run but exited before starting the container."""
         self.restarts -= 1 if self.last else 0
         self.container_id = (self.last or {}).get("containerID", "")
         self.terminated = self.last

@@ -22,10 +22,10 @@ from tiphys.local.process.launch import Launch, main_pid
 from tiphys.local.process.proc_stat import is_running, parse_stat
 
 # The traps keep the shim alive if a signal is sent to the whole process group.
-# Unlike an ignored signal, a trap is reset in the child, so the program starts with the default signal actions.
+# The signals are trapped instead of ignored, because the container's program would inherit an ignored signal.
 # The shim discards its own stderr to keep the shell's "Killed" message out of the container log.
-# A subshell is needed because dash keeps a command's redirections in effect while waiting for it.
-# The script uses only shell builtins, because PATH comes from the container.
+# The program runs in a subshell, because dash would otherwise write "Killed" to the program's stderr.
+# The script uses only shell builtins, because the container's PATH may not contain the standard tools.
 _SHIM = r"""
 base=$1 id=$2; shift 2
 trap : TERM INT HUP QUIT
@@ -66,8 +66,8 @@ class ContainerProcess:
     """The process of one container run.
 
     Attributes:
-        container_id: The ID that marks the environment of all of the container's processes.
-        started_at: Unix time of the start.
+        container_id: The container's ID. Every process of the container has it in an environment variable.
+        started_at: Unix time at which the process started.
     """
 
     def __init__(self, base: Path, container_id: str, shim: int, started_at: float):
@@ -80,7 +80,7 @@ class ContainerProcess:
 
     @classmethod
     def start(cls, base: Path, container_id: str, launch: Launch) -> ContainerProcess:
-        """Start the process, with its files at ``<base>.log``, ``<base>.exit`` and so on.
+        """Start the process. Its log and state files are named ``<base>.log``, ``<base>.exit`` and so on.
 
         `launch` must contain the complete environment. The previous run's log is renamed to ``<base>.prev.log``.
         """
@@ -131,7 +131,10 @@ class ContainerProcess:
 
     @classmethod
     def began(cls, base: Path, container_id: str) -> bool:
-        """Return whether the program may have started. The shim records the container ID before starting it."""
+        """Return whether the container's program may have started.
+
+        The shim writes the container ID to a file just before it starts the program.
+        """
         return last_run(base)[0] == container_id
 
     @classmethod
@@ -181,7 +184,7 @@ class ContainerProcess:
         """Send SIGKILL to all of the container's processes and wait for them to exit."""
         while self._exit_task is not None and not self._exit_task.done():
             if not self.signal(signal.SIGKILL):
-                # There is no main process. The shim has not written the PID yet, or its child has exited.
+                # The main process was not found, so kill all of the container's processes except the shim.
                 pids = await asyncio.to_thread(members, self.container_id, self._shim)
                 if not self._exit_task.done():
                     for pid in pids:
@@ -201,7 +204,7 @@ class ContainerProcess:
         self._exit_task.add_done_callback(self._release)
 
     def _release(self, _task: asyncio.Task[None]) -> None:
-        # The child process was either reaped by `ended` or is left for the next kubelet to adopt.
+        # The child has either been reaped already or is being left running for the next kubelet to adopt.
         # Set an arbitrary return code so that Popen does not warn when it is garbage collected.
         if self._child is not None and self._child.returncode is None:
             self._child.returncode = 0

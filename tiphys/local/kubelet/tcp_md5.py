@@ -1,4 +1,4 @@
-"""Block another process's TCP traffic by setting a TCP-MD5 key on its sockets that no peer has.
+"""Block another process's TCP traffic by giving its sockets a TCP-MD5 key that none of its peers has.
 
 A socket with a TCP-MD5 key (RFC 2385, `TCP_MD5SIG_EXT` in tcp(7)) signs every segment. The kernel silently drops
 segments with a missing or unexpected signature. Setting one key on all of a pod's sockets therefore behaves like a
@@ -19,9 +19,9 @@ import socket
 import struct
 from contextlib import suppress
 
-_TCP_MD5SIG_EXT = 32  # <linux/tcp.h>, since Linux 4.13
+_TCP_MD5SIG_EXT = 32  # Defined in <linux/tcp.h> since Linux 4.13.
 _PREFIX = 1  # TCP_MD5SIG_FLAG_PREFIX
-_PIDFD_GETFD = 438  # the system call number, identical on all architectures
+_PIDFD_GETFD = 438  # System call number, which is the same on all architectures.
 _LISTEN = 10  # TCP_LISTEN
 _IP_FAMILIES = (socket.AF_INET, socket.AF_INET6)
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -49,7 +49,7 @@ def sockets(pid: int) -> dict[int, int]:
     folder = f"/proc/{pid}/fd"
     try:
         for name in os.listdir(folder):
-            with suppress(OSError):  # the descriptor may have been closed
+            with suppress(OSError):  # The descriptor may have been closed in the meantime.
                 target = os.readlink(f"{folder}/{name}")
                 if target.startswith("socket:["):
                     found[int(target[8:-1])] = int(name)
@@ -84,7 +84,7 @@ def borrow(pid: int, descriptor: int) -> socket.socket | None:
         raise CannotPartitionError(NO_PERMISSION.format(error=os.strerror(error_number)))
     try:
         connection = socket.socket(fileno=duplicate)
-    except OSError:  # the descriptor was reused for something other than a socket
+    except OSError:  # The descriptor has been reused for something other than a socket.
         os.close(duplicate)
         return None
     if connection.family in _IP_FAMILIES and connection.type & 0xF == socket.SOCK_STREAM:
@@ -95,7 +95,9 @@ def borrow(pid: int, descriptor: int) -> socket.socket | None:
 
 
 def sign(connection: socket.socket, key: bytes) -> None:
-    """Set a TCP-MD5 key, so that the socket communicates only with peers that have the same key. Idempotent.
+    """Set a TCP-MD5 key, so that the socket communicates only with peers that have the same key.
+
+    Setting the same key again has no effect.
 
     Raises:
         CannotPartitionError: The kernel does not support TCP-MD5.
@@ -111,7 +113,7 @@ def unsign(connection: socket.socket) -> bool:
     """Remove the TCP-MD5 key from a socket. Return whether it had one."""
     scopes: list[tuple[int, int, bytes]] = [(family, 0, b"") for family in _families(connection)]
     with suppress(OSError):
-        # A connection accepted by a listener with a key has its own key, scoped to that one peer.
+        # An accepted connection inherits the listener's key, but only for its peer's address. Remove that key too.
         host = connection.getpeername()[0]
         ip = host.removeprefix("::ffff:") if "." in host else host
         version, prefix = (socket.AF_INET6, 128) if ":" in ip else (socket.AF_INET, 32)
@@ -121,7 +123,7 @@ def unsign(connection: socket.socket) -> bool:
         try:
             _set_key(connection, family, prefix, address, b"")
             removed = True
-        except OSError:  # no key for this scope
+        except OSError:  # The socket has no key for this address range.
             continue
     return removed
 
@@ -132,12 +134,12 @@ def listens(connection: socket.socket) -> bool:
 
 
 def bytes_exchanged(connection: socket.socket) -> int:
-    """Return the number of payload bytes transferred on a connection, counting sent bytes only if acknowledged."""
+    """Return the number of payload bytes that were received on a connection or acknowledged by its peer."""
     info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 136)
     if len(info) < 136:
         return 0
     acknowledged, received = struct.unpack_from("=QQ", info, 120)
-    return int(max(0, acknowledged - 1) + received)  # the SYN counts as one acknowledged byte
+    return int(max(0, acknowledged - 1) + received)  # Subtract the SYN, which the kernel counts as one byte.
 
 
 def _families(connection: socket.socket) -> list[int]:
@@ -146,7 +148,10 @@ def _families(connection: socket.socket) -> list[int]:
 
 
 def _set_key(connection: socket.socket, family: int, prefix: int, address: bytes, key: bytes) -> None:
-    """Set the key for all peers within a prefix, or remove it if `key` is empty. See tcp_md5sig in <linux/tcp.h>."""
+    """Set the TCP-MD5 key for all peers in an address range, or remove the key if `key` is empty.
+
+    See `struct tcp_md5sig` in <linux/tcp.h>.
+    """
     if connection.family == socket.AF_INET:
         socket_address = struct.pack("=HH4s", socket.AF_INET, 0, address or bytes(4))
     else:
