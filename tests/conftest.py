@@ -32,10 +32,11 @@ hypothesis.settings.register_profile(
     "soak", hypothesis.settings.get_profile("tests"), derandomize=False, print_blob=True
 )
 
-# Tests create hundreds of S3 clients, and each would otherwise parse megabytes of the same service descriptions.
+# Cache botocore's loader. Otherwise, each of hundreds of S3 clients would parse megabytes of service descriptions.
 botocore.session.create_loader = functools.cache(botocore.session.create_loader)
 
-gc.set_threshold(50_000)  # With the default threshold of 700, garbage collection takes a tenth of the test run time.
+# Collect garbage less often. At the default threshold of 700, collection takes a tenth of the test time.
+gc.set_threshold(50_000)
 
 ASYNC_SECONDS = 200.0
 """Time limit for async tests. It is below pytest's timeout, whose traceback shows only the event loop."""
@@ -47,14 +48,15 @@ MARK = "TIPHYS_TESTS"
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    # A shell starts background jobs with SIGINT and SIGQUIT ignored, and nohup also ignores SIGHUP.
-    # Child processes inherit ignored signals, so install handlers to give them the default actions.
+    # A shell starts background jobs with SIGINT and SIGQUIT ignored, and nohup ignores SIGHUP.
+    # Install handlers for these signals, because child processes inherit an ignored signal but not a handler.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     for number in (signal.SIGQUIT, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_IGN:
             signal.signal(number, lambda *_: None)
-    for name in ("TIPHYS_HOME", "KUBECONFIG"):  # Do not use the developer's own platform.
+    # Unset these variables, so that tests never use the developer's own platform or cluster.
+    for name in ("TIPHYS_HOME", "KUBECONFIG"):
         os.environ.pop(name, None)
     if not hasattr(config, "workerinput"):
         os.environ[MARK] = str(os.getpid())
@@ -72,7 +74,10 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 
 class WholeRun:
-    """Hooks for the main process only: it gets the reports of all workers, and ignores their exit codes."""
+    """Hooks that run only in the main pytest process.
+
+    With xdist, the main process receives the reports of all workers, but ignores their exit codes.
+    """
 
     def __init__(self) -> None:
         self.running: set[str] = set()
@@ -142,7 +147,7 @@ def _bounded(test: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[No
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Iterator[None]:
-    """Keep the garbage collector from scanning the imported modules again and again."""
+    """Freeze the objects created during test collection, so that the garbage collector does not keep scanning them."""
     gc.disable()
     try:
         return (yield)
@@ -163,7 +168,8 @@ def versitygw() -> None:
     """Wait for the versitygw build, or start it. Skip the test if the build fails."""
     if programs.find_versitygw() is None:
         try:
-            with ThreadPoolExecutor(1) as thread:  # avoids touching the main thread's event loop
+            # Build in another thread, because `asyncio.run` would replace the main thread's event loop.
+            with ThreadPoolExecutor(1) as thread:
                 thread.submit(asyncio.run, build.build(BUILD_SECONDS)).result()
         except build.BuildFailed as error:
             pytest.skip(f"versitygw cannot be built here: {error}")

@@ -16,7 +16,10 @@ from steps.kube import cordon
 from steps.kube.client import Kube, connect
 
 KUBECONFIG = "TIPHYS_E2E_KUBECONFIG"
-"""A separate variable, so that the tests never drain a cluster just because KUBECONFIG points to it."""
+"""Environment variable with the kubeconfig of the test cluster.
+
+The tests ignore `KUBECONFIG`, so that they cannot drain a developer's current cluster by accident.
+"""
 TEST_SECONDS = 1800
 FIGURES: list[dict[str, object]] = []
 OPERATORS = "app.kubernetes.io/name in (mysql-operator, mysql-local-operator)"
@@ -26,7 +29,7 @@ NODE = "TIPHYS_E2E_NODE"
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Allow enough time for a busy cluster to start pods."""
+    """Give these tests a long timeout, because a busy cluster starts pods slowly, and run the install test first."""
     for item in items:
         if item.path.parent == Path(__file__).parent:
             item.add_marker(pytest.mark.timeout(TEST_SECONDS))
@@ -111,7 +114,10 @@ def run() -> str:
 
 @pytest.fixture
 def drained_node(real: Real, nodes: list[str], run: str) -> Iterator[str]:
-    """Label the node to drain so that the test's pods run only there. Check afterwards that it is uncordoned."""
+    """Yield the node to drain, labelled so that the test's pods run only on it.
+
+    After the test, check that the node is no longer cordoned.
+    """
     node = nodes[0]
     real.kubectl("label", "node", node, f"{RUN_LABEL}={run}")
     yield node

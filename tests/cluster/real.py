@@ -23,7 +23,7 @@ BASE = Path(__file__).parents[2] / "manifests" / "base"
 NAMESPACE = "tiphys"
 """Namespace of the Tiphys service accounts and their Roles."""
 IMAGE = os.environ.get("TIPHYS_E2E_IMAGE", "docker.io/library/busybox:1.37")
-"""Any image with `sh` and `sleep`."""
+"""Image for the test pods. Any image that has `sh` and `sleep` works."""
 HOSTNAME = "kubernetes.io/hostname"
 RUN_LABEL = "tiphys.dev/e2e"
 """Label of the nodes on which a test's pods may run."""
@@ -109,7 +109,7 @@ class Real:
 
     @contextmanager
     def allow_nodes(self, nodes: Sequence[str], run: str) -> Iterator[None]:
-        """Allow a run's pods on additional nodes for the duration of the block."""
+        """Label more nodes for the duration of the block, so that the test's pods can be scheduled on them."""
         self.kubectl("label", "nodes", *nodes, f"{RUN_LABEL}={run}")
         try:
             yield

@@ -61,7 +61,7 @@ def test_node_uncordoned_during_the_drill_stays_uncordoned(
 
 
 def test_only_one_of_two_concurrent_drains_gets_the_node(real: Real, drains: Kube, drained_node: str, run: str) -> None:
-    """Another client keeps updating the node meanwhile, as a kubelet does."""
+    """While the two drains compete, a third client keeps updating the Node object, as a kubelet does."""
     mine, other = f"{run}-a", f"{run}-b"
     writing = "import subprocess, sys\nwhile True: subprocess.run(sys.argv[1:], check=True, capture_output=True)\n"
     command = ["kubectl", f"--kubeconfig={real.kubeconfig}", "annotate", "node", drained_node, "--overwrite"]

@@ -265,7 +265,10 @@ def test_blocking_budget_is_named_in_the_timeout_error(
 def test_pod_with_two_budgets_is_reported(
     real: Real, drains: Kube, drained_node: str, run: str, namespace: str
 ) -> None:
-    """Kubernetes refuses to evict a pod with two budgets and returns status 500, which is not a server fault."""
+    """Kubernetes returns status 500 for evicting a pod that has two PodDisruptionBudgets.
+
+    The drain must report this as a refused eviction, not as an API server failure.
+    """
     real.apply(
         workload("Deployment", "web", namespace, pod_spec(run)),
         *(budget(f"b{n}", namespace, "web", maxUnavailable=1) for n in (1, 2)),
@@ -312,7 +315,10 @@ def is_terminating(pod: Object) -> bool:
 def test_replacement_pod_with_the_same_name_is_not_evicted(
     real: Real, drains: Kube, drained_node: str, run: str, namespace: str
 ) -> None:
-    """A StatefulSet recreates its pod at once with the same name, and on the same node if that is not cordoned."""
+    """A drain must not mistake a StatefulSet's replacement pod for the original.
+
+    The replacement has the same name, and runs on the same node unless that node is cordoned.
+    """
     real.apply(workload("StatefulSet", "db", namespace, pod_spec(run)))
     real.running(namespace, "db", 1)
     stale = decisions_for(drains, drained_node, namespace)

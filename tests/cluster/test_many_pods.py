@@ -52,7 +52,7 @@ def test_full_node_is_drained_and_its_duration_recorded(
     decisions = decide(pods, Policy(run, NAMESPACE, "none"))
     cordon.cordon(drains, drained_node, cordon.Cordon(run, NAMESPACE, "now"))
     with real.allow_nodes(nodes[1:], run):
-        # Pods covered by a budget must become ready elsewhere first, which can be slow.
+        # Allow extra time, because each pod under a PodDisruptionBudget waits for a replacement to become ready.
         evictions = drain(drains, drained_node, decisions, drain_timeout(decisions) + guarded * 60)
     assert describe_remaining(evictions) == ""
     assert not uids(pods_on(drains, drained_node)) & uids(pods)

@@ -80,7 +80,7 @@ def run_for_change(old: Object | None, new: Object) -> Object | None:
 
 
 def server_pod(name: str, since: str) -> Object:
-    """Return the pod of a healthy member that has been ready since a time."""
+    """Return the pod of a healthy member that became ready at the time `since`."""
     conditions = [
         {"type": each, "status": "True", "lastTransitionTime": since} for each in ("Ready", "ContainersReady", *GATES)
     ]

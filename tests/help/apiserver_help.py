@@ -1,7 +1,7 @@
-"""An API server for tests, with a folder and a network number of its own.
+"""A Kubernetes API server for tests, with its own folder and loopback network.
 
-It serves from a thread of the test's process, which starts it in milliseconds; `ApiServerProcess` is for tests that
-kill it.
+The server runs in a thread of the test process and starts in milliseconds. Tests that need to kill the server use
+`ApiServerProcess` instead.
 """
 
 from __future__ import annotations

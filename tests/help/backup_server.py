@@ -1,6 +1,6 @@
-"""A standalone mysqld and a versitygw for backup tests.
+"""A standalone mysqld and an S3 server (versitygw) for backup tests.
 
-The server is not in a replication group, so it accepts rows in tables without a primary key. It is not crash-safe.
+This mysqld is not in a replication group, so it accepts rows in tables without a primary key. It is not crash-safe.
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ def _make_bucket(client: Any, process: subprocess.Popen[bytes], address: str, po
         with socket.socket() as probe:
             return probe.connect_ex((address, port)) == 0
 
-    # boto3 would back off for up to a second after a refused connection.
+    # Wait for the port first, because boto3 backs off for up to a second after a refused connection.
     eventually(listening, "versitygw to listen", interval=0.01)
     client.create_bucket(Bucket="tests")
 

@@ -29,7 +29,7 @@ from steps.mysql.gtid import GtidSet
 
 
 def sql(server, *statements):
-    """Run statements in one session; return the rows of the last."""
+    """Run statements in one session, and return the rows of the last statement."""
     with session(server.address, 3306, ROOT, read_timeout=200) as connection:
         return [query(connection, statement) for statement in statements][-1]
 
@@ -91,7 +91,10 @@ class Archived:
 
     @contextmanager
     def archiving_across_forks(self, max_lag=1.0):
-        """Like `archiving`, but start a new binlog history after a fork, as the step does, and update `archive`."""
+        """Run an archiver like `archiving`, but continue after the GTID history forks.
+
+        As in the real step, a fork starts a new binlog history. `self.archive` then refers to the new history.
+        """
         ended = threading.Event()
 
         def logs():
@@ -118,7 +121,7 @@ class Archived:
                 running.result()
 
     def catch_up(self):
-        """Archive all transactions, unless there has been no transaction and no backup since the last call."""
+        """Archive all transactions. Do nothing if there was no new transaction or backup since the last call."""
         if (gtids := self.executed()) != self._caught_up_to:
             with self.archiving(max_lag=0.5):
                 self._caught_up_to = gtids

@@ -13,7 +13,7 @@ RESOURCES = {"requests": {"cpu": "100m", "memory": "512Mi"}, "limits": {"memory"
 
 
 def placement(name: str) -> dict[str, Any]:
-    """Return placement rules that select the pods of the cluster `name`, and those of an application called shop."""
+    """Return pod placement rules whose selectors match the cluster `name` and an application called `shop`."""
     zone = {"topologyKey": "topology.kubernetes.io/zone"}
     instance = {"key": "app.kubernetes.io/instance", "operator": "In"}
     servers = {"matchExpressions": [{**instance, "values": [f"mysql-innodbcluster-{name}-mysql-server"]}]}

@@ -24,7 +24,10 @@ class ProgramUnavailable(Exception):
 
 
 def find_or_install(program: str) -> str:
-    """Return the path of a program in `PACKAGES`. One on PATH is preferred, so that other versions can be tested."""
+    """Return the path of a program in `PACKAGES`, installing it if necessary.
+
+    A program on PATH takes precedence, so that other versions can be tested.
+    """
     if on_path := shutil.which(program):
         return on_path
     target = cache_folder() / "debian" / program
@@ -49,7 +52,7 @@ def _install(program: str, target: Path) -> None:
         loader = next(part.glob("root/usr/lib/*/ld-linux-*.so.*"), None)
         if loader is None:
             raise debian_packages.DownloadFailed("the packages contain no dynamic loader")
-        # The packages may need a newer C library than this machine has, so the program runs with their own.
+        # Use the loader and C library from the packages, because this machine's C library may be too old.
         libraries, binary = loader.parent.relative_to(part), f"root/usr/bin/{program}"
         command = f'"$here"/{libraries / loader.name} --library-path "$here"/{libraries} "$here"/{binary}'
         enter = 'cd "$here"/root\n' if _relocate_templates(part / binary) else ""
@@ -60,9 +63,10 @@ def _install(program: str, target: Path) -> None:
 
 
 def _relocate_templates(binary: Path) -> bool:
-    """Make Alertmanager read its templates relative to the working directory. Return False for another program.
+    """Patch an Alertmanager binary to read its templates relative to the working directory.
 
-    Debian's build has no option for this path, so it is replaced in the binary by a relative path of the same length.
+    Debian's build has no option for the template path, so the path is overwritten with a relative one of the same
+    length. Return False if the binary does not contain the path, which means that it is another program.
     """
     absolute, relative = b"/usr/share/prometheus/alertmanager", b"usr/share/prometheus//alertmanager"
     content = binary.read_bytes()

@@ -61,7 +61,10 @@ def _member_samples(end: float) -> list[MemberSample]:
 
 
 def attempts(client: int) -> list[Attempt]:
-    """Return one write per 20 ms. The write at the fault is in doubt, and later writes are refused until BACK_AT."""
+    """Return a client's write attempts, one every 20 ms.
+
+    The write that is in flight during the fault has an unknown outcome. Later writes are refused until `BACK_AT`.
+    """
     return list(_attempts(client))
 
 
@@ -133,7 +136,10 @@ _READS = [_read(number) for number in range(1250)]
 
 
 def verified(of: Measurement, *, lose: set[tuple[int, int]] = frozenset(), on: str = "") -> Verification:  # type: ignore[assignment]
-    """Verify a measurement. The writes in `lose` are missing on pod `on`, or on all pods if `on` is empty."""
+    """Return a verification result in which the writes in `lose` are missing.
+
+    They are missing on the pod `on`, or on all pods if `on` is empty.
+    """
     written = of.writes(Outcome.ACKNOWLEDGED)
     found = {pod: written - (lose if on in ("", pod) else set()) for pod in PODS.values()}
     copies = [

@@ -15,7 +15,7 @@ HOURLY = {"workflows.argoproj.io/cron-workflow": "check-all-clusters"}
 
 
 def add_namespace(kube, name, s3=None, prefix=""):
-    """Create a namespace with the S3 settings in the environment `s3`, and return its client."""
+    """Create a namespace and return a client for it. `s3` is a mapping of the S3 environment variables."""
     kube.create("namespaces", {"metadata": {"name": name}})
     kube = kube.within(name)
     if s3:
@@ -27,7 +27,7 @@ def add_namespace(kube, name, s3=None, prefix=""):
 
 
 def add_cluster(kube, name, **labels):
-    """Create an InnoDBCluster that has no labels by default, as Oracle's chart does."""
+    """Create an InnoDBCluster. By default it has no labels, like a cluster from Oracle's Helm chart."""
     cluster = new_cluster(name, ClusterRequest(3, 1, version="9.7.1"))
     cluster["metadata"]["labels"] = {f"tiphys.dev/{key}": value for key, value in labels.items()}
     return kube.create("innodbclusters", cluster)
@@ -38,7 +38,7 @@ def declare(kube, **entries):
 
 
 def finished_run(template, outputs, *, at=None, cluster="", labels=None, padding=0):
-    """Return a finished Workflow. `padding` bytes stand for its stored templates and nodes."""
+    """Return a finished Workflow. `padding` adds that many bytes, to simulate the size of a real Workflow's status."""
     status = {
         "phase": "Succeeded",
         "finishedAt": (at or datetime.now(UTC)).strftime("%Y-%m-%dT%H:%M:%SZ"),
@@ -58,7 +58,10 @@ def finished_run(template, outputs, *, at=None, cluster="", labels=None, padding
 
 
 class Stored:
-    """Writes bucket data for a cluster that commits one transaction an hour. Arguments are ages in hours."""
+    """Fills a bucket with test data for a cluster that commits one transaction an hour.
+
+    The methods take times as a number of hours before `now`.
+    """
 
     def __init__(self, bucket, cluster, now):
         self.bucket, self.meta, self.now, self.group = bucket, cluster["metadata"], now, str(uuid.uuid4())
@@ -83,7 +86,7 @@ class Stored:
         return name
 
     def archive(self, hours, gaps=()):
-        """Store a binlog archive that begins `hours` ago and is complete until now."""
+        """Store a binlog archive that covers the last `hours` hours."""
         history = History(
             namespace=self.meta["namespace"],
             cluster=self.meta["name"],

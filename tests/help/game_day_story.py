@@ -38,7 +38,7 @@ def report(number: int, fault: str, downtime: float | None = 0.4, **changes: Any
 
 
 def state(drills: str, *, ran: int | None = None, **changes: Any) -> State:
-    """Return a game day whose first `ran` drills (by default all) ran on a steady cluster."""
+    """Return the state of a game day after its first `ran` drills (by default all) have run on a healthy cluster."""
     entries = plan.read(drills, allow_outage=True)
     ran = len(entries) if ran is None else ran
     children = {

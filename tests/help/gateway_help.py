@@ -80,7 +80,7 @@ def unhurried(wanted: dict[str, Any]) -> dict[str, Any]:
 
 
 def in_kube(home: Path, what: Any) -> Any:
-    """Call the async function `what` with a client of the platform in `home`."""
+    """Connect to the platform in `home`, and return the result of `await what(client)`."""
 
     async def run() -> Any:
         async with Kube.from_home(home) as kube:
@@ -159,7 +159,7 @@ def with_webhook_port(api: ApiServer) -> Settings:
 def start_gateway(settings: Settings) -> subprocess.Popen[bytes]:
     """Start the gateway and wait until it serves its endpoints.
 
-    This does not use `platform_help.running`, which also stops all other processes of the platform.
+    `platform_help.running` is not suitable here, because on exit it also stops the platform's other processes.
     """
     with (settings.home / "gateway.log").open("ab") as output:
         command = [sys.executable, "-m", "tiphys.local.events", "--home", str(settings.home)]

@@ -17,7 +17,7 @@ class Quiet(BaseHTTPRequestHandler):
 
 @contextmanager
 def serving(handler: type[BaseHTTPRequestHandler]) -> Iterator[int]:
-    """Serve on 127.0.0.1 until the block ends, and yield the port."""
+    """Run an HTTP server on 127.0.0.1 for the duration of the block, and yield its port."""
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.05,))
         thread.start()

@@ -30,7 +30,7 @@ def members(online: Sequence[str]) -> dict[str, MemberState]:
 
 
 def real(name: str, online: Sequence[str] = PODS) -> Evidence:
-    """Return the evidence of real servers after a fault."""
+    """Return the evidence that was recorded from real MySQL servers after the fault `name`."""
     found = copy.deepcopy(_load("mysqld")[name])
     at = datetime.fromtimestamp(found["at"], UTC)
     logs = {
@@ -54,7 +54,10 @@ def event(pod: str, reason: str, message: str, at: datetime, kind: str = "Pod", 
 
 
 def oracle(name: str, seconds: float, online: Sequence[str], *, lock: bool = False) -> Evidence:
-    """Replay a recording of Oracle's operator up to a time. Without `lock`, the fault looks like a real failure."""
+    """Return the evidence from the first `seconds` of a recording of Oracle's operator.
+
+    With `lock`, the drill's cluster lock is included. Without it, the fault looks like a real failure.
+    """
     changes = [change for change in _load("oracle")[name] if change["t"] <= seconds]
     start = datetime(2026, 12, 18, tzinfo=UTC)
     resource: dict[str, Any] = {"metadata": {"name": "demo"}, "spec": {"instances": 3}, "status": {}}

@@ -68,7 +68,10 @@ def node_bindings(kube: Kube) -> dict[str, str]:
 
 @contextmanager
 def as_namespace_admin(namespace: str) -> Iterator[None]:
-    """Forbid all requests outside `namespace`, and hide the kinds of Argo Events. The server enforces no roles."""
+    """Simulate a namespace administrator: forbid requests outside `namespace`, and hide the Argo Events kinds.
+
+    This patches the client, because the test API server does not enforce RBAC.
+    """
     original = Cluster.call
 
     def call(self: Cluster, method: str, path: str, body: Object | None = None, **more: Any) -> Object:

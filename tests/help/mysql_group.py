@@ -153,7 +153,7 @@ class Server:
             self.process.wait(60)
 
     def discard(self) -> None:
-        """Kill the server and remove its data; an orderly shutdown takes six seconds."""
+        """Kill the server and delete its data. This avoids a clean shutdown, which takes six seconds."""
         self.kill()
         shutil.rmtree(self.folder / "data", ignore_errors=True)
 
@@ -217,7 +217,7 @@ def group_as_new(servers: list[Server]) -> None:
 
 
 def as_new(server: Server) -> None:
-    """Drop the schemas and accounts that tests created on a primary, and register it in the metadata again."""
+    """Reset a primary: drop the schemas and accounts that tests created, and recreate the cluster metadata."""
     connection = server.connect()
     query(connection, "SET GLOBAL super_read_only = OFF")
     query(connection, "SET GLOBAL local_infile = ON")

@@ -19,7 +19,7 @@ START = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
 
 @dataclass
 class Receiver:
-    """Records the requests that it accepts. It answers those for the paths in `down` with 503."""
+    """An HTTP receiver that records notifications. It responds with 503 to requests for the paths in `down`."""
 
     port: int = 0
     down: set[str] = field(default_factory=set)
@@ -76,7 +76,7 @@ def workflow(
     start: datetime = START,
     **parameters: str,
 ) -> dict[str, Any]:
-    """Return a run of one step that reached `phase` at `minute`. If `node` is {}, the run has no nodes."""
+    """Return a single-step Workflow that reached `phase` at `minute`. Pass `node={}` for a Workflow without nodes."""
     at = stamp(start + timedelta(minutes=minute))
     step = {"id": name, "name": name, "type": "Pod", "templateName": template, "phase": phase, "startedAt": at}
     values = [

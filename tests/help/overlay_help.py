@@ -23,9 +23,9 @@ def named(objects: list[Object]) -> dict[tuple[str, str, str], Object]:
 
 
 def copy_with_few_workflows(folder: Path) -> Path:
-    """Copy the manifests into `folder` without most of the workflows, and return the copy.
+    """Copy the manifests into `folder`, keeping only a few workflows, and return the path of the copy.
 
-    The workflows are most of the YAML, and the time to build or install the manifests grows with their size.
+    The workflows make up most of the YAML, so the copy is much faster to build and install.
     """
     copy = Path(shutil.copytree(MANIFESTS, folder / "manifests"))
     file = copy / "base" / kustomize.KUSTOMIZATION

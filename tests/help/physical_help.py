@@ -53,7 +53,7 @@ def sql(address, *statements):
 
 
 def fill(address, table, megabytes):
-    """Create a table with a secondary index and about this much data."""
+    """Create a table with a secondary index, and fill it with about `megabytes` MB of data."""
     sql(
         address,
         f"CREATE DATABASE IF NOT EXISTS {table.partition('.')[0]}",
@@ -103,7 +103,7 @@ def contents(address):
 
 
 def at_stage(monkeypatch, stage, action):
-    """Call `action` in the recorder's main connection when a stage starts."""
+    """Patch the clone recorder to call `action` when the clone stage `stage` starts."""
     change_stage = Recorder._change_stage
 
     def changed(self, state):
@@ -115,7 +115,7 @@ def at_stage(monkeypatch, stage, action):
 
 
 def donor_is_free(server):
-    """Return whether a server has neither a backup's session nor archived redo."""
+    """Return whether the donor has released the clone lock and deleted its archived redo logs."""
     archived = [path for path in (server.folder / "data" / "#ib_archive").rglob("ib_log_*") if path.is_file()]
     return sql(server.address, f"SELECT IS_USED_LOCK('{CLONE_LOCK}')") == [(None,)] and not archived
 

@@ -24,26 +24,28 @@ PATIENCE = 60.0
 
 NETWORKS = range(100, 250)
 HELD = 12
-"""Number of most recent reservations that a process keeps."""
+"""Maximum number of temporary reservations per process. Beyond that, the oldest one is released."""
 
 _held: deque[int] = deque()
 
 
 def program_on_path(folder: Path, name: str, says: str) -> None:
-    """Create an executable in `folder` that prints the text `says`."""
+    """Create an executable `name` in `folder` that prints the string `says`."""
     folder.mkdir(exist_ok=True)
     (folder / name).write_text(f"#!/bin/sh\necho '{says}'\n")
     (folder / name).chmod(0o755)
 
 
 def is_ours(what: str, *, until_exit: bool = False) -> bool:
-    """Reserve a name for this process, unless another test process on this machine has it.
+    """Reserve the name `what` for this process. Return False if it is already reserved on this machine.
 
-    Trying to bind an address is not enough: a server takes seconds to listen, and tests restart servers.
+    Checking that an address can be bound would not be enough. The address is also unbound while another test's server
+    is starting or restarting.
     """
     with socket.socket(socket.AF_UNIX) as mark:
         try:
-            mark.bind(f"\0tiphys-tests-{what}")  # An abstract socket is released when the process exits.
+            # Use an abstract socket as the lock, because the kernel releases it when the process exits.
+            mark.bind(f"\0tiphys-tests-{what}")
         except OSError:
             return False
         descriptor = mark.detach()
@@ -55,14 +57,14 @@ def is_ours(what: str, *, until_exit: bool = False) -> bool:
 
 
 def own_subnet(network: int) -> str:
-    """Return `127.NETWORK.N`, with an N that no other test process has."""
+    """Return the subnet prefix `127.NETWORK.N`, where N is unique to this test process."""
     assert network < NETWORKS.start, f"networks from {NETWORKS.start} on belong to the platforms that tests start"
     return f"127.{network}.{_subnet_number()}"
 
 
 @functools.cache
 def _subnet_number() -> int:
-    # A developer's platform may use the same network. Its nodes count from 1, and its Services are at 200.
+    # Avoid the subnets that a developer's platform may use: those from 1 up for nodes, and 200 for Services.
     for number in random.sample(range(20, 190), 170):
         if is_ours(f"subnet-{number}", until_exit=True):
             return number
@@ -84,8 +86,8 @@ def free_port() -> int:
 def free_ports(count: int) -> list[int]:
     """Reserve and return unused TCP ports on 127.0.0.1.
 
-    They are below the kernel's ephemeral range (32768 and up), so that an outgoing connection cannot take one before
-    its server starts.
+    The ports are below the kernel's ephemeral range (32768 and up), so that an outgoing connection cannot take a port
+    before the test's server binds it.
     """
     found = []
     for port in random.sample(range(10_000, 13_000), 100):

@@ -114,7 +114,10 @@ async def gone(kube: Kube, resource: str, name: str) -> None:
 
 
 def pod(name: str, script: str | list[str], node: str | None = "node-1", **extra: Any) -> dict[str, Any]:
-    """Return a pod that runs a shell script or command. Keywords set fields of the container, metadata or spec."""
+    """Return a pod that runs a shell script or a command.
+
+    Each extra keyword argument sets a field of the container, the metadata or the spec.
+    """
     command = ["sh", "-c", script] if isinstance(script, str) else script
     container: dict[str, Any] = {"name": "main", "image": "localhost/host:1", "command": command}
     spec: dict[str, Any] = {"containers": [container], "restartPolicy": "Never", "terminationGracePeriodSeconds": 5}

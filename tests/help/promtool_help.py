@@ -20,11 +20,11 @@ MINUTE, HOUR, DAY = 60, 3600, 86400
 STEP = 5 * MINUTE
 """Interval of the scrapes and of the rule evaluations."""
 END = 6 * HOUR
-"""The time of the last scrape. Times are Unix timestamps, because promtool's clock starts at 0."""
+"""Time of the last scrape, in seconds. promtool's clock starts at 0, so this is also a Unix timestamp."""
 
 
 class Controller:
-    """The gauges of Argo's controller over time. A gauge keeps its value until the controller restarts."""
+    """Simulates the gauges that Argo's controller exports. A gauge keeps its value until the controller restarts."""
 
     def __init__(self, namespace: str) -> None:
         self.namespace = namespace
@@ -32,7 +32,7 @@ class Controller:
         self._restarts: list[int] = []
 
     def restart(self, at: int) -> Controller:
-        """Replace the controller's pod. Call this before setting any later value."""
+        """Simulate a controller restart at time `at`. Call this before setting any values for later times."""
         self._restarts.append(at)
         return self
 
@@ -75,7 +75,7 @@ class Promtool:
     def test(
         self, rules: list[dict[str, Any]], controllers: Sequence[Controller], end: int, cases: Mapping[str, Any]
     ) -> None:
-        """Run `promtool test rules`. `cases` has the key `alert_rule_test` or `promql_expr_test`."""
+        """Run `promtool test rules` on `cases`, which has the key `alert_rule_test` or `promql_expr_test`."""
         file = self.write("rules.yaml", {"groups": [{"name": "tiphys", "rules": rules}]})
         series = [each for controller in controllers for each in controller.input_series(end)]
         test = {"interval": f"{STEP}s", "input_series": series, **cases}

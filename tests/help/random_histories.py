@@ -1,8 +1,8 @@
-"""Runs a random history of statements on a server, and records each transaction that it commits.
+"""Runs random statements on a server, and records each transaction that they commit.
 
-The statements are chosen so that running them again on another server has the same effect as replaying their rows,
-also if some are skipped: they address rows by key, name all columns, and copy no values between rows. The manual lists
-the statements for which that does not hold.
+Running the statements again on another server has the same effect as replaying their row events, even if some
+transactions are skipped. To ensure this, the statements select rows by key, list all columns, and never copy values
+between rows. The manual lists the kinds of statement for which the two results can differ.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ SESSION_SETTINGS = (
 
 @dataclass
 class Committed:
-    """The statements of one transaction, or a session setting if `gtids` is empty."""
+    """The statements of one committed transaction. If `gtids` is empty, they only change a session setting."""
 
     statements: list[str]
     gtids: GtidSet
@@ -135,7 +135,7 @@ class RandomHistory:
                 f"RENAME COLUMN {column} TO {new}",
             ]
         )
-        # If a rename is skipped, row events still replay, but later statements refer to a missing column.
+        # Never skip a rename. Row events would still replay, but later statements would refer to a missing column.
         self._run(f"ALTER TABLE {table} {clause}", skippable="RENAME" not in clause)
 
     def change_index(self):
@@ -157,7 +157,7 @@ class RandomHistory:
         )
 
     def swap(self):
-        """Replace a table as online schema changes and bulk loads do."""
+        """Swap a table for a new one with RENAME TABLE, as online schema change tools and bulk loads do."""
         table = self._table()
         new = self.random.choice(["app._swap_new", "staging.swap"])
         old = self.random.choice(["app._swap_old", "staging.swap_old"])
@@ -228,7 +228,8 @@ class RandomHistory:
         elif kind == "bigint":
             value = f"{name} + {next(self._numbers)}"
         rows = self._some_rows(table)
-        if name == "parent":  # An unchanged row would not be logged.
+        # Select only rows that the update changes, because MySQL does not log unchanged rows.
+        if name == "parent":
             rows = self._some_rows(table, f"NOT parent <=> {value}")
         return f"UPDATE {table} SET {name} = {value} WHERE {rows}"
 
@@ -273,7 +274,10 @@ class RandomHistory:
         return self.random.choice(tables)[0] if tables else self._name()
 
     def _run(self, *statements, skippable=True):
-        """Run a transaction, and return whether it changed anything. Many random statements are invalid."""
+        """Run a transaction, and return whether it changed anything.
+
+        An error causes a rollback and is otherwise ignored, because many random statements are invalid.
+        """
         before = executed(self.connection)
         try:
             for statement in statements:

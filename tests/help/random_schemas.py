@@ -192,7 +192,7 @@ class RandomSchema:
         yield f"RENAME TABLE {table} TO {self.name()}"
 
     def new_collation(self) -> Iterator[str]:
-        """Stored programs keep the collation that their schema had when they were created."""
+        """Change the schema's collation, to test that existing stored programs keep the previous one."""
         yield f"ALTER SCHEMA {self.schema} COLLATE {self.pick(COLLATIONS)}"
 
     def program(self) -> Iterator[str]:

@@ -52,9 +52,9 @@ class Kind:
     Attributes:
         sql: Type as written in CREATE TABLE.
         values: Strategy for SQL literals.
-        key: Format of a key part on this column, or empty if it cannot be indexed.
+        key: Format string for the column in an index definition, or empty if the type cannot be indexed.
         whole: Whether it is an integer type, which MySQL can partition by.
-        extra: Format of an additional expression to compare, for values that can differ despite equal text.
+        extra: Format string for a second expression to compare, if different values can have the same text.
     """
 
     sql: str
@@ -104,7 +104,7 @@ class Table:
 
     @property
     def select(self) -> str:
-        """A query whose results are equal only if all stored values are equal."""
+        """A query for comparing copies of the table. Any difference in stored values changes its result."""
         return f"SELECT {', '.join(column.comparable_sql for column in self.columns)} FROM {quoted(self.name)}"
 
 

@@ -1,7 +1,9 @@
-"""Record the public names and signatures of a release: `python tests/help/record_api.py > tests/data/api/VERSION.txt`.
+"""Records the public names and signatures of a release.
 
-Run it in the root of the release's checkout. Each line has a module or a class, followed by the names that it defines.
-A callable has its parameters in parentheses: `=` marks a default, and `/` and `*` mean what they do in Python.
+In the root of the release's checkout, run `python tests/help/record_api.py > tests/data/api/VERSION.txt`.
+
+Each output line starts with a module or class, followed by the names that it defines. The parameters of a callable are
+in parentheses. `=` marks a parameter with a default, and `/` and `*` have their usual meaning in Python.
 """
 
 import ast
@@ -15,7 +17,7 @@ PACKAGES = ("eventsources", "sensors", "steps", "tiphys", "workflows")
 
 
 def function_of(value):
-    """Return the Python function that a call of a class, step command or method runs, or None."""
+    """Return the plain Python function behind a class, step command or method, or None if there is none."""
     if inspect.isclass(value):
         value = vars(value).get("__new__" if issubclass(value, tuple) else "__init__")
     elif type(value).__name__ == "StepCommand":

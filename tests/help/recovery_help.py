@@ -37,7 +37,7 @@ def copy(second_server, server):
 
 @pytest.fixture
 def source(server, archive_bucket):
-    """The shared server as an archived cluster with the empty schema `app`."""
+    """The shared MySQL server, set up as a cluster with a binlog archive and an empty schema `app`."""
     as_new(server)
     cluster = Archived([server], archive_bucket)
     cluster.commit("CREATE SCHEMA app")

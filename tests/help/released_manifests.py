@@ -1,7 +1,7 @@
 """Records a digest of each release's manifests, so that they cannot change while the version stays the same.
 
-Manifests name the step image by version. Changed manifests with a released version would run the released image, which
-may lack the commands and options that they use.
+The manifests refer to the step image by version. If they changed after a release without a new version, they would
+still run the released image, which may lack the commands and options that they need.
 
     python3 tests/help/released_manifests.py record    before tagging: record the current version
     python3 tests/help/released_manifests.py verify    fail unless it is recorded and the manifests match

@@ -36,7 +36,8 @@ def run(connection: Any, statements: Iterable[str]) -> None:
 
 def backup_of(address: str, bucket: Bucket, folder: Path) -> FolderSource:
     """Back up a server, and copy the backup into a folder."""
-    topology = alone(address, f"c{uuid.uuid4().hex[:8]}")  # Backup names must differ even within one second.
+    # Use a random cluster name, so that two backups in the same second get different names.
+    topology = alone(address, f"c{uuid.uuid4().hex[:8]}")
     name = back_up(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root", "repl")), parallel=2)[0].name
     source = S3Source(bucket, backup_prefix(name))
     for file in source.files():
@@ -55,7 +56,7 @@ def drop_schemas(connection: Any) -> None:
 
 
 def definitions(connection: Any, *schemas: str) -> dict[str, Any]:
-    """Return all definitions in some schemas, without auto-increment counters."""
+    """Return the definitions of the given schemas and their objects, without auto-increment counters."""
     found: dict[str, Any] = {}
     for schema in schemas:
         query(connection, f"USE {quoted(schema)}")
@@ -93,7 +94,7 @@ def before_each_change(action: Callable[[str], None]) -> Iterator[None]:
     dead = threading.Event()
 
     def intercept(connection: Any, statement: str | bytes, *arguments: Any, **options: Any) -> Any:
-        # Only a restore's sessions allow LOAD DATA LOCAL.
+        # Intercept only the restore's sessions. They are the only ones that allow LOAD DATA LOCAL.
         if connection._allow_local_infile:
             sql = statement if isinstance(statement, str) else statement.decode()
             with lock:

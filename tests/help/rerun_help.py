@@ -13,8 +13,8 @@ from pytest_rerunfailures import suspended_finalizers
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Tear down the module's fixtures before a test is retried, so that they are created again.
 
-    The retry plugin would keep them. With a shared API server, the retry would then always fail because the objects of
-    the first attempt already exist.
+    The retry plugin would reuse the fixtures. A retry that uses a shared API server would then always fail, because the
+    objects from the first attempt still exist.
     """
     module = item.getparent(pytest.Module)
     if getattr(item, "execution_count", 1) < 2 or module is None:
@@ -25,5 +25,5 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     try:
         state.teardown_exact(module.parent)  # type: ignore[arg-type]
     except (Exception, pytest.fail.Exception):
-        # All finalizers have run at this point. A teardown error from the first attempt must not fail the second.
+        # Only print the error, so that the first attempt's teardown cannot fail the retry. All finalizers have run.
         traceback.print_exc(file=sys.stderr)

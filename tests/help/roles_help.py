@@ -41,7 +41,7 @@ def allows(roles: list[dict[str, Any]], method: str, path: str) -> bool:
     segments = parts[parts.index("namespaces") + 2 :] if "namespaces" in parts else parts[3 if group else 2 :]
     resource = "/".join([segments[0], *segments[2:]])
     name = segments[1] if len(segments) > 1 else ""
-    # As in Kubernetes, a list request that selects one name counts as a request for that name.
+    # As in Kubernetes, a list request with a `metadata.name` selector is authorized like a request for that object.
     selected_name = parse_qs(url.query).get("fieldSelector", [""])[0].removeprefix("metadata.name=")
     verb = {"POST": "create", "PATCH": "patch", "DELETE": "delete", "PUT": "update"}.get(method)
     verb = verb or ("watch" if "watch" in parse_qs(url.query) else "get" if name else "list")

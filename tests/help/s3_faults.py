@@ -175,7 +175,7 @@ class Proxy:
                 to_server.write(_flipped(bytes(content), fault.flip_request))
                 await to_server.drain()
             answer = bytearray(refused)
-            # A server that rejects a request early responds and resets the connection during the upload.
+            # Ignore a connection reset. A server that rejects an upload early sends its response and then resets.
             with suppress(OSError):
                 while part := await server.read(1 << 16):
                     answer += part

@@ -22,9 +22,9 @@ def event(kind, body):
 
 
 class GeneratedArchive:
-    """A generated binlog archive in which piece N holds transaction N + 1.
+    """A synthetic binlog archive, in which file (piece) N contains transaction N + 1.
 
-    The binlog reader accepts its events, but a real server would not.
+    The events are valid enough for the binlog reader, but not for a real server.
     """
 
     def __init__(self, bucket, keyring=None, first=0, interval=timedelta(seconds=4)):
@@ -39,7 +39,7 @@ class GeneratedArchive:
         self.archive.save_history()
 
     def gtids(self, first, last=None):
-        """Return the transactions of the pieces `first` to `last`."""
+        """Return the GTID set of the archive files numbered `first` to `last`."""
         return GtidSet({self.group: ((first + 1, (first if last is None else last) + 1),)})
 
     def add(self, count=1, size=50):
@@ -60,7 +60,7 @@ class GeneratedArchive:
         return self
 
     def back_up(self, number):
-        """Store the manifest of a backup that covers the archive up to piece `number`, and return the backup's name."""
+        """Store a backup manifest whose GTID set ends with archive file `number`, and return the backup's name."""
         cluster, time = self.cluster, self.archive.piece(number).newest
         name, gtids = f"{cluster}-{time:%Y%m%d-%H%M%S}", str(self.gtids(0, number))
         source = {"cluster": cluster, "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}

@@ -20,7 +20,7 @@ from tiphys.local.s3.credentials import Credentials, list_bucket, load_or_make
 
 @dataclass(frozen=True)
 class OwnSettings(Settings):
-    """Settings whose S3 server has an address that no other test process uses."""
+    """Platform settings with an S3 address that is unique to this test process."""
 
     host: str = ""
 
@@ -31,7 +31,7 @@ class OwnSettings(Settings):
 
 @contextmanager
 def own_s3(folder: Path, network: int) -> Iterator[tuple[Bucket, Credentials]]:
-    """Run a versitygw over `folder`; yield its bucket and the keys."""
+    """Run an S3 server (versitygw) that stores its data in `folder`, and yield its bucket and credentials."""
     program = programs.find_versitygw()
     assert program is not None
     settings = OwnSettings(folder, network=network, host=f"{own_subnet(network)}.2")

@@ -12,17 +12,17 @@ from typing import Any
 import mysql.connector
 
 State = dict[tuple[str, ...], dict[str, Any]]
-"""The attributes of each object, keyed by its kind and the parts of its name."""
+"""Maps each database object, identified as (kind, *name parts), to its attributes."""
 
 SYSTEM_SCHEMAS = "'mysql', 'sys', 'information_schema', 'performance_schema', 'mysql_innodb_cluster_metadata', 'tiphys'"
 SYSTEM_USERS = "'^(mysql.*|root|localroot|repl|tiphys_.*)$'"
 
-# For each table, list the key columns (schema or user first) and the columns that may differ.
+# For each information_schema table: its key columns (schema or user first), and the columns that are not compared.
 DICTIONARY = {
     "schemata": ("schema_name", ""),
     "tables": (
         "table_schema table_name",
-        # Group members use their own auto-increment step, so AUTO_INCREMENT may be higher.
+        # Ignore AUTO_INCREMENT, which can be higher in a group because members use a larger increment.
         "table_rows avg_row_length data_length index_length data_free auto_increment create_time update_time",
     ),
     "columns": ("table_schema table_name column_name", ""),
@@ -35,7 +35,7 @@ DICTIONARY = {
     "key_column_usage": ("table_schema table_name constraint_name column_name referenced_table_name", ""),
     "referential_constraints": ("constraint_schema table_name constraint_name", ""),
     "check_constraints": ("constraint_schema constraint_name", ""),
-    # Dump files are UTF-8, regardless of the character set of the client that created an object.
+    # Ignore `character_set_client`, because a restore creates every object from a UTF-8 dump file.
     "views": ("table_schema table_name", "character_set_client"),
     "routines": ("routine_schema routine_name routine_type", "created last_altered character_set_client"),
     "parameters": ("specific_schema specific_name routine_type ordinal_position", ""),
@@ -83,7 +83,7 @@ def read_state(host: str, user: str, password: str) -> State:
             if kind == "tables" and attributes["table_type"] == "BASE TABLE":
                 state["rows", *name] = _read_rows(cursor, quote(*name))
             elif kind == "columns" and ("views", *name[:2]) in state:
-                # The server derives these again, in the SQL mode of any session that alters an underlying table.
+                # Skip two view column attributes that an ALTER of a base table recomputes in its own SQL mode.
                 del attributes["is_nullable"], attributes["column_default"]
         return state
 
@@ -114,7 +114,8 @@ def as_restored(source: State) -> State:
     state = {key: dict(row) for key, row in source.items()}
     for row in state.values():
         if expression := row.get("partition_expression"):
-            row["partition_expression"] = expression.replace('"', "`")  # the source may have had ANSI_QUOTES
+            # Normalize the quotes, because the source table may have been created with ANSI_QUOTES.
+            row["partition_expression"] = expression.replace('"', "`")
     return state
 
 

@@ -36,7 +36,7 @@ def put_backup(bucket, days, namespace="tiphys", content=b"rows"):
 
 
 def prune(bucket, cluster="demo", namespace="tiphys", created=None):
-    """Prune as the step does, keeping the last backup. Return the plan and the backups whose deletion was skipped."""
+    """Prune all but the last backup, as `prune-backups` does. Return the plan and the backups that were skipped."""
     finish_removals(bucket, cluster, namespace, dry_run=False)
     plan = make_plan(bucket, read_catalog(bucket), cluster, namespace, RetentionRules(1, 0, 0, 0))
     kept = apply(bucket, plan)
@@ -50,9 +50,9 @@ def denial_warnings(capsys):
 
 
 def deny(client, is_denied):
-    """Make a boto3 client fail with AccessDenied if `is_denied(operation, key or prefix)`.
+    """Make a boto3 client fail with AccessDenied whenever `is_denied(operation, key_or_prefix)` is true.
 
-    The MinIO tests use real policies. This covers the same paths on versitygw.
+    This simulates an access policy on versitygw. The MinIO tests cover the same cases with real policies.
     """
 
     def check(params, model, **_):

@@ -9,5 +9,5 @@ import pytest
 
 
 def soak_but(kept: Iterable[Any], values: Iterable[Any]) -> list[Any]:
-    """Return the values as test parameters, with the mark `soak` on all except those in `kept`."""
+    """Return `values` as pytest parameters. Values that are not in `kept` are marked `soak`."""
     return [value if value in kept else pytest.param(value, marks=pytest.mark.soak) for value in values]

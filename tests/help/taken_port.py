@@ -7,6 +7,6 @@ from contextlib import contextmanager
 
 @contextmanager
 def taken_port() -> Iterator[int]:
-    """Listen on 0.0.0.0 and yield the port. The port is ephemeral, because concurrent tests need the standard ports."""
+    """Listen on an ephemeral port on 0.0.0.0 and yield the port. The standard ports stay free for other tests."""
     with socket.create_server(("0.0.0.0", 0)) as server:
         yield server.getsockname()[1]

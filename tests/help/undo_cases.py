@@ -1,4 +1,4 @@
-"""Tables and mistakes for the tests of undo-transaction. Each case is a setup and a mistake."""
+"""Test cases for `undo-transaction`. Each case has SQL that sets up tables and SQL that makes a mistake."""
 
 ITEMS = (
     "CREATE TABLE t (id INT PRIMARY KEY, u INT UNIQUE, v VARCHAR(20))",

@@ -33,7 +33,7 @@ def live_cluster(name, created, addresses, bucket):
 
 
 def run_undo(source, gtids, *, apply=True, workflow=None, **options):
-    """Run an undo. The result gets the attribute `listed`, with the reason of each conflict by table and key."""
+    """Run an undo and return its result. The added attribute `listed` maps (table, key) to each conflict's reason."""
     created = source.resource["metadata"]["creationTimestamp"]
     cluster = live_cluster(source.name, created, source.addresses, source.bucket)
     with tempfile.TemporaryDirectory() as folder:

@@ -1,4 +1,4 @@
-"""Waiting for a condition in a test, and a clock that lets the code under test reach its timeouts at once."""
+"""Helpers that wait for a condition, and a fake clock that makes timeouts expire without real waiting."""
 
 import asyncio
 import inspect
@@ -8,11 +8,11 @@ import time
 from steps.polling import Clock
 
 TIMEOUT_SECONDS = 120.0
-"""Long enough for a heavily loaded machine. A passing test does not wait for it."""
+"""Default timeout for a condition. It allows for a heavily loaded machine, and only a failing test waits this long."""
 
 
 def eventually(check, what="the condition", seconds=TIMEOUT_SECONDS, interval=0.05):
-    """Return the first true result of `check()`. This uses real time, also in a test with `fast_clock`."""
+    """Poll `check()` until it returns a truthy value, and return that value. `fast_clock` does not affect this."""
     deadline = time.monotonic() + seconds
     while not (result := check()):
         assert time.monotonic() < deadline, f"timed out after {seconds:.0f} s waiting for {what}"

@@ -24,9 +24,9 @@ def topology(platform: Platform, cluster: str) -> Topology:
 
 
 def pending_work(platform: Platform, cluster: str) -> str:
-    """Return why it is not yet safe to stop a server, or an empty string.
+    """Return the reason why a server cannot be stopped safely yet, or "" if it can.
 
-    It is safe when all members are ONLINE and the operator has finished configuring them.
+    Stopping a server is safe once all members are ONLINE and the operator has finished configuring them.
     """
     snapshot = read_cluster(platform.kube, cluster, root_credentials(platform.kube, platform.kube.cluster(cluster)))
     return "; ".join(snapshot.pending.reasons()) if snapshot.topology.is_whole else snapshot.topology.summary()

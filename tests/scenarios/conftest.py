@@ -13,7 +13,7 @@ ITEM_SECONDS = 900
 
 
 UNSYNCED = "sync_binlog=0;innodb_flush_log_at_trx_commit=2"
-"""Settings that let members catch up faster. They lose data if the machine crashes, but not if a server is killed."""
+"""MySQL settings that help members catch up faster. A machine crash can then lose data, but a killed mysqld cannot."""
 
 LAST = ("backup", "restore", "game_day")
 """File name fragments of the scenarios that run last, because they leave data and workflows behind."""
@@ -22,7 +22,7 @@ LAST = ("backup", "restore", "game_day")
 def pytest_itemcollected(item: pytest.Item) -> None:
     if not item.get_closest_marker("timeout"):
         item.add_marker(pytest.mark.timeout(ITEM_SECONDS))
-    # With xdist, each worker starts a platform. These groups ensure that only one of them deploys `demo`.
+    # Each xdist worker starts its own platform. Group the tests so that only one worker deploys `demo`.
     item.add_marker(pytest.mark.xdist_group("demo" if "demo" in item.fixturenames else "own-cluster"))
 
 

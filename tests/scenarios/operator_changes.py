@@ -66,23 +66,26 @@ class Changes:
         self.lines += [f"{name} {key} {value}" for key, value in now.items() if value and value != before.get(key, "")]
 
     def on_event(self, _change: str, event: Mapping[str, Any]) -> None:
-        """Record Join, Rejoin and Error events. Other events only repeat changes to objects."""
+        """Record Join, Rejoin and Error events. Other events are ignored, because they duplicate the object changes."""
         if event.get("reason") in ("Join", "Rejoin"):
             self.lines.append(f"event {event['message'].split(' to cluster')[0]}")
         if event.get("type") == "Error":
             self.lines.append(f"event {event['reason']}: {event['message']}")
 
     def follow(self, order: Sequence[str], since: int) -> tuple[str, list[str]]:
-        """Match `order` against the lines from index `since`.
+        """Check that the patterns in `order` match recorded lines in sequence, starting at index `since`.
 
-        Return the first pattern that does not occur in sequence (or an empty string), and the lines consumed.
+        Return the first pattern without a match (or "" if all match), and the lines that were searched.
         """
         rest: Iterator[str] = iter(self.lines[since:])
         missing = next((line for line in order if not any(fnmatchcase(seen, line) for seen in rest)), "")
         return missing, self.lines[since : len(self.lines) - len(list(rest))]
 
     def assert_matches(self, situation: str, since: int, pod: str = "") -> None:
-        """Wait for the recorded sequences of `situation` to occur from line `since`, without any forbidden line."""
+        """Assert that the operator behaves as Oracle's operator did in the recording `situation`.
+
+        From line `since` on, the recorded changes must occur in order, and no forbidden change may occur.
+        """
         for fact in RECORDED[situation]:
             order = [line.format(pod=pod) for line in fact["order"]]
             for _ in poll(TIMEOUT_SECONDS, interval=0.2):

@@ -138,7 +138,7 @@ class Platform:
 
 
 def older_version() -> str:
-    """Return an older patch version of MySQL. The platform runs its installed version for that image."""
+    """Return an older MySQL patch version for image tags. The local platform still runs its installed binary."""
     return ".".join([*find().version.split(".")[:2], "1"])
 
 

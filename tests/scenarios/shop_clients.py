@@ -1,4 +1,7 @@
-"""A shop whose four clients write through the Router and keep a ledger of the rows that the tables must have."""
+"""A simulated shop with four clients that write through the Router.
+
+The clients record every committed row in a ledger, against which the tests check the tables.
+"""
 
 import itertools
 import random
@@ -16,7 +19,7 @@ from steps.mysql.connection import ROUTER_RW_PORT, query, root_credentials, sess
 
 CLIENTS, CUSTOMERS = 4, 2000
 ACTIVE = range(50, CUSTOMERS + 1, 50)
-"""The customers whose credit the clients update. Each belongs to one client."""
+"""IDs of the customers whose credit is updated. Each customer is updated by only one client."""
 TABLES = {
     "customers": "plan VARCHAR(9), credit INT",
     "orders": "customer INT, FOREIGN KEY (customer) REFERENCES customers (id) ON DELETE CASCADE",
@@ -27,7 +30,7 @@ DUPLICATE_KEY, NO_PARENT, NO_TABLE = 1062, 1452, 1146
 
 
 class Attempt(NamedTuple):
-    """One client transaction. `error` is MySQL's error number, -1 if the connection failed, or 0."""
+    """One client transaction. `error` is 0 on success, -1 if the connection failed, or else MySQL's error number."""
 
     began: float
     ended: float
@@ -79,11 +82,11 @@ class ShopClients:
         wait_for(lambda: sum(not attempt.error for attempt in self.attempts[start:]) >= 100, "client writes")
 
     def between(self, began, ended):
-        """Return the attempts that overlap a period of `time.monotonic`."""
+        """Return the attempts that overlap the period from `began` to `ended`, both `time.monotonic` values."""
         return [attempt for attempt in self.attempts if attempt.ended >= began and attempt.began <= ended]
 
     def _changes(self, client):
-        """Yield the rows of one transaction after another, by table."""
+        """Yield a client's transactions endlessly, each as a mapping from table name to the row to write."""
         for customer in itertools.cycle(ACTIVE[client::CLIENTS]):
             number = next(self._numbers)
             yield {"customers": (customer, self.ledger["customers"][customer][1], number)}
@@ -91,7 +94,7 @@ class ShopClients:
             yield {"payments": (number, number % 90)}
 
     def _write(self, client, ended):
-        """Repeat a transaction until its outcome is known, so that the ledger is exact after a failover too."""
+        """Run a client's transactions, retrying each until its outcome is known so that the ledger stays exact."""
         changes, rows = self._changes(client), None
         while not ended.wait(0.2):
             began = time.monotonic()

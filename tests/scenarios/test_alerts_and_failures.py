@@ -1,4 +1,4 @@
-"""Alerts and real failures start incident reports on the local platform, and drills do not."""
+"""Tests that alerts and real failures start an incident report on the local platform, and that drills do not."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ def runs(platform: Platform, template: str) -> dict[str, dict]:
 
 
 def reports_after(platform: Platform, cluster: str, dispatcher: str, act: Callable[[], object]) -> list[Finished]:
-    """Return the reports that an action causes until the cluster is healthy and every event has been handled."""
+    """Call `act`, and return the incident reports that it triggers.
+
+    Before collecting the reports, wait until the cluster is healthy again and all events have been handled.
+    """
     reports, dispatches = set(runs(platform, "incident-report")), set(runs(platform, dispatcher))
     act()
     wait_for(lambda: set(runs(platform, dispatcher)) - dispatches, f"a run of {dispatcher}")
@@ -46,7 +49,7 @@ def reports_after(platform: Platform, cluster: str, dispatcher: str, act: Callab
 
 
 def primary_after_the_last_incident(platform: Platform, cluster: str) -> Member:
-    """Wait until a failure of the primary would be a new incident, and return the primary."""
+    """Wait until the previous incident is too old for a new failure to be merged into it, and return the primary."""
     primary = wait_until_healthy(platform, cluster).primary
     assert primary is not None
     conditions = platform.kube.get("pods", primary.pod)["status"]["conditions"]

@@ -34,7 +34,7 @@ def delete_clusters(platform: Platform, *clusters: str) -> None:
 
 
 def run_script(server: dict[str, Any], script: str) -> list[Any]:
-    """Run statements in a new session, and return the rows of the last."""
+    """Run an SQL script in a new session, and return the rows of its last statement."""
     sql = "\n".join(line for line in script.splitlines() if not line.startswith("--"))
     with mysql.connector.connect(**server, autocommit=True) as connection, connection.cursor() as cursor:
         cursor.execute(sql)
@@ -74,8 +74,10 @@ def assert_restored(platform: Platform, source: dict[str, Any], outputs: dict[st
     expected = {key: row for key, row in read_state(**source).items() if key[1:3] != ("store_logs", "audit")}
     assert {"rows", "histograms", "libraries", "referential_constraints", "user"} <= {key[0] for key in expected}
     assert differences(expected, read_state(**login(platform, cluster))) == [
-        "missing: tables_priv reports_app % reports report",  # the table was dropped
-        "missing: tables_priv store_app % store_logs audit",  # the schema was excluded
+        # This grant is not restored, because its table was dropped.
+        "missing: tables_priv reports_app % reports report",
+        # This grant is not restored, because its schema was excluded from the backup.
+        "missing: tables_priv store_app % store_logs audit",
     ]
 
 
@@ -85,7 +87,7 @@ def test_a_restored_cluster_equals_its_source(platform: Platform, source: dict[s
         "restore", cluster=COPY, backup=backup, create="true", servers=1, routers=0, mycnf=settings
     )
     assert_restored(platform, source, done.outputs)
-    # sql_safe_updates is not a startup option, so the limits must be set on the running cluster.
+    # Set the limits on the running cluster, because `sql_safe_updates` is not a startup option.
     run_script(login(platform, COPY), TARGET_LIMITS.read_text())
     done = platform.succeeds("restore", cluster=COPY, backup=backup, replace="true")
     drops = "".join(f"; DROP SCHEMA {schema}" for schema in done.outputs["aside"].split(","))

@@ -86,12 +86,12 @@ def finished_backups(bucket: Bucket) -> list[Manifest]:
 
 @pytest.fixture(scope="module")
 def snapshot(platform: Platform, demo: str) -> Iterator[dict[str, Any]]:
-    """Load data, back it up and then change it. Return the state at the time of the backup."""
-    # clean up after an earlier attempt
+    """Load data, back it up, and then modify the data. Yield the state at the time of the backup."""
+    # Remove the schema and user that an earlier attempt of this test may have left.
     run_sql(platform, demo, f"DROP SCHEMA IF EXISTS {SCHEMA}", "DROP USER IF EXISTS clerk")
     platform.succeeds("load-sample-data", cluster=demo, schema=SCHEMA, rows=ROWS)
     run_sql(platform, demo, *SETUP)
-    # The schema has TABLES tables, plus the progress table of load-sample-data.
+    # Count the rows of the sample tables and of the progress table that `load-sample-data` creates.
     (tables,) = run_sql(platform, demo, f"SHOW FULL TABLES IN {SCHEMA} WHERE table_type = 'BASE TABLE'")
     counts = run_sql(platform, demo, *(f"SELECT COUNT(*) FROM {SCHEMA}.`{name}`" for name, _ in tables))
     rows = sum(count for ((count,),) in counts)
@@ -114,7 +114,8 @@ def snapshot(platform: Platform, demo: str) -> Iterator[dict[str, Any]]:
 @pytest.fixture(scope="module")
 def copy(platform: Platform, snapshot: dict[str, Any]) -> Iterator[str]:
     """Restore the backup into a new cluster of three servers."""
-    name = f"payroll-{int(time.time()) % 100_000}"  # unique, because a rerun would find the previous cluster's rows
+    # Use a unique name, so that a rerun does not find the previous cluster's rows.
+    name = f"payroll-{int(time.time()) % 100_000}"
     try:
         done = platform.succeeds(
             "restore", cluster=name, backup=snapshot["backup"], create="true", servers=3, routers=0

@@ -81,7 +81,8 @@ def checksums(platform: Platform, cluster: str) -> dict[str, object]:
 @pytest.fixture(scope="module")
 def backup(platform: Platform, demo: str) -> Iterator[Backup]:
     wait_until_healthy(platform, demo)
-    for statement in CLEANUP:  # left by other tests
+    # Remove the objects that other tests may have left.
+    for statement in CLEANUP:
         run_sql(platform, demo, statement)
     loaded = platform.succeeds("load-sample-data", cluster=demo, rows=5000)
     assert (loaded.outputs["rows"], loaded.outputs["change"]) == ("5000", "made")
@@ -117,14 +118,15 @@ def test_restore_replaces_an_existing_table_only_with_replace(platform: Platform
 
 def test_restore_into_a_new_cluster_matches_the_source(platform: Platform, demo: str, backup: Backup) -> None:
     options = {"create": "true", "servers": 1, "routers": 0}
-    new = f"restored-{int(time.time()) % 100_000}"  # unique, because a rerun would find the previous cluster
+    # Use a unique name, so that a rerun does not find the previous cluster.
+    new = f"restored-{int(time.time()) % 100_000}"
     missing = platform.run("restore", cluster=new, backup="demo-20000101-000000", **options)
     assert missing.phase == "Failed" and "demo-20000101-000000" in platform.logs(missing)
     assert platform.kube.find("innodbclusters", new) is None, "a cluster was created for a missing backup"
     try:
         restored = platform.succeeds("restore", cluster=new, backup="latest", **{"from-cluster": demo}, **options)
         assert (restored.outputs["backup"], restored.outputs["change"]) == (backup.name, "created")
-        # Other scenarios also write to this cluster. On a slow machine they exceed the limit for adopting GTIDs.
+        # Accept either outcome. On a slow machine, other scenarios write more transactions than a restore adopts.
         within_limit = (
             sum(last - first + 1 for _, first, last in intervals(restored.outputs["gtid"])) <= MAX_TRANSACTIONS
         )
@@ -215,6 +217,7 @@ def test_reap_deletes_the_scratch_cluster_of_a_terminated_verification(
     assert platform.tiphys("terminate", name).returncode == 0
     platform.ended(name)
     assert found[0]["metadata"]["name"] in [item["metadata"]["name"] for item in platform.kube.all("innodbclusters")]
-    platform.run_schedule("reap")  # The scheduled run may have deleted the cluster already.
+    # Run `reap` without checking what it deleted, because a scheduled run may have deleted the cluster first.
+    platform.run_schedule("reap")
     wait_for(lambda: not scratch_objects(platform), "the scratch cluster to be deleted")
     assert platform.kube.find("innodbclusters", demo) is not None

@@ -41,7 +41,7 @@ def on_primary(platform: Platform, cluster: str, *statements: str) -> None:
 
 
 def test_operator_backup_can_be_restored_by_the_runbook_and_by_initdb(platform: Platform, demo: str) -> None:
-    # A rerun would find the previous schema and volume claims.
+    # Drop the schema and use unique cluster names, so that a rerun does not find old tables or volume claims.
     on_primary(platform, demo, f"DROP SCHEMA IF EXISTS {SCHEMA}")
     elsewhere, filled = (f"{name}-{int(time.time()) % 100_000}" for name in ("elsewhere", "filled"))
     platform.succeeds("load-sample-data", cluster=demo, schema=SCHEMA, rows=20000)
@@ -76,7 +76,7 @@ def test_operator_backup_can_be_restored_by_the_runbook_and_by_initdb(platform: 
         events = f"SELECT event_name, status FROM information_schema.events WHERE event_schema = '{SCHEMA}' ORDER BY 1"
         assert members(platform, elsewhere, events) == [[("nightly", "ENABLED"), ("weekly", "DISABLED")]]
 
-        # The operator can load the same folder, like any MySQL Shell dump.
+        # The backup is an ordinary MySQL Shell dump, so the operator's initDB can load it too.
         fill(platform, filled, name)
         assert members(platform, filled, SUMS) == [before, before]
     finally:

@@ -49,7 +49,7 @@ def listed(platform: Platform) -> list[dict[str, Any]]:
 
 
 def delete_runs(platform: Platform, *names: str) -> None:
-    """Delete runs left by an earlier attempt of the test, because run names are unique per day."""
+    """Delete the runs left by an earlier attempt of the test, because the new runs would get the same names."""
     for name in names:
         if platform.kube.find("workflows", name):
             platform.kube.delete("workflows", name)

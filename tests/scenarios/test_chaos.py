@@ -34,7 +34,7 @@ def cluster(platform: Platform, demo: str) -> str:
 
 @pytest.fixture
 def dirty(platform: Platform, cluster: str) -> Iterator[str]:
-    """Create every kind of leftover that a drill could leave, and return the cluster's name."""
+    """Create one of each kind of resource that a drill could leave behind, and yield the cluster's name."""
     kube = platform.kube
     node = kube.all("nodes")[0]["metadata"]["name"]
     (router, *_) = kube.routers(cluster)

@@ -47,7 +47,10 @@ def write(platform: Platform, *statements: str) -> None:
 
 
 def write_alone(kube: Kube, ordinal: int, value: int) -> None:
-    """Insert a row on a server outside any group, to simulate a write that only the last running server received."""
+    """Insert a row on a server that is not in a group.
+
+    This simulates a write that reached only the last running member.
+    """
     server = OldServer(kube, f"{NAME}-{ordinal}", "")
 
     def try_insert() -> bool:
@@ -66,7 +69,8 @@ def deployed(platform: Platform) -> Iterator[None]:
     platform.succeeds("deploy-cluster", **SMALL)
     write(platform, "CREATE SCHEMA kept", "CREATE TABLE kept.t (id INT PRIMARY KEY)", "INSERT INTO kept.t VALUES (1)")
     yield
-    delete(platform.kube)  # other tests count the clusters
+    # Delete the cluster, because other tests check the number of clusters.
+    delete(platform.kube)
 
 
 @pytest.mark.parametrize("delete_secret", [True, pytest.param(False, marks=pytest.mark.soak)])

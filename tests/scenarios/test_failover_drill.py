@@ -113,16 +113,16 @@ def test_crash_drill_measures_client_downtime_and_loses_no_write(
     report = json.loads(platform.tiphys("report", done.name, "--json").stdout)
     times = {event["key"]: event["seconds"] for event in report["timeline"]}
     assert all(at is not None for at in times.values()), times
-    # A killed member sends no message, and Group Replication takes five seconds to detect the failure.
+    # A killed member cannot announce that it is leaving, so the group first sees it as unreachable after 5 s.
     assert times["landed"] < times["unreachable"] < min(times["left"], times["elected"])
-    # Expulsion and election are simultaneous, but are observed on different members at a few samples per second.
+    # Expulsion and election happen together, but allow a gap because they are polled on different members.
     assert abs(times["left"] - times["elected"]) < 5
     assert times["elected"] <= times["routed"] <= times["first-write"] < times["whole"]
     numbers = report["numbers"]
     assert numbers["write_downtime_seconds"] == float(done.outputs["write-downtime-seconds"])
     assert times["elected"] - times["landed"] < numbers["write_downtime_seconds"] < times["whole"]
     assert numbers["read_downtime_seconds"] < numbers["write_downtime_seconds"], "the secondaries stay readable"
-    # Every request to the application writes, so it is down while writes fail.
+    # The application must be down during the write outage, because each of its requests writes.
     application = report["application"]
     assert application["downtime_seconds"] == float(done.outputs["app-downtime-seconds"])
     assert times["elected"] - times["landed"] < application["downtime_seconds"]
@@ -307,7 +307,7 @@ def test_router_kill_drill_loses_no_write_and_keeps_the_primary(platform: Platfo
     assert topology(platform, cluster).primary == before
     report = json.loads(platform.tiphys("report", done.name, "--json").stdout)
     times = {event["key"]: event["seconds"] for event in report["timeline"]}
-    # A Router that restarts quickly may never be observed as down.
+    # Do not require a sample in which the Router is down, because it may restart between two samples.
     assert times["landed"] <= times["router-back"] and times["elected"] is None
     assert any(
         router in report["plan"] for router in (pod["metadata"]["name"] for pod in platform.kube.routers(cluster))
@@ -346,7 +346,7 @@ def test_reap_resumes_a_server_frozen_by_a_killed_drill(platform: Platform, clus
     server = int(found.previous_state["process"]["pid"])
     assert process_state(server) == "T"
     drill = drill_process(platform, name)
-    # Stop the process first, so that it cannot undo the fault on SIGTERM.
+    # Send SIGSTOP first, so that the drill cannot handle SIGTERM and undo the fault itself.
     os.kill(drill, signal.SIGSTOP)
     assert platform.tiphys("terminate", name).returncode == 0
     os.kill(drill, signal.SIGKILL)
@@ -357,7 +357,8 @@ def test_reap_resumes_a_server_frozen_by_a_killed_drill(platform: Platform, clus
     assert process_state(server) not in ("T", "")
     assert lock_of(platform, cluster) is None
     wait_until_healthy(platform, cluster)
-    platform.run_schedule("reap")  # The first run had no primary on which to drop the ledger.
+    # Run `reap` again. Its first run could not drop the ledger schema, because there was no primary.
+    platform.run_schedule("reap")
 
 
 def drill_process(platform: Platform, name: str) -> int:

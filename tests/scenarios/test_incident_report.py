@@ -42,7 +42,7 @@ def process_of(platform: Platform, member: Member) -> int:
 
 
 def primary_when_whole(platform: Platform) -> Member:
-    """Wait until every server is back in the group by its own view too, and return the primary."""
+    """Wait until every server reports all three members in its group, and return the primary."""
 
     def is_whole() -> bool:
         return [len(view.group) for view in topology(platform, CLUSTER).views.values()] == [3, 3, 3]
@@ -54,7 +54,7 @@ def primary_when_whole(platform: Platform) -> Member:
 
 
 def download(platform: Platform, done: Finished, folder: Path) -> dict[str, str]:
-    """Return the files in a run's archive, after checking that the root password is nowhere."""
+    """Return the files in a run's report archive. Assert that no file, output or log contains the root password."""
     fetched = platform.tiphys("report", done.name, "--out", str(folder))
     assert fetched.returncode == 0, fetched.stderr
     with tarfile.open(folder / "report.tar.gz") as archive:
@@ -104,7 +104,8 @@ def test_each_real_failure_gives_its_cause(platform: Platform, tmp_path: Path) -
     assert outputs["cause"] == "shut-down" and len(json.loads(files["report.json"])["pods"]) == 3
     primary_when_whole(platform)
 
-    # Frozen servers accept connections and never answer. The earlier failures must not be blamed for that.
+    # Freeze the servers, so that they accept connections but never answer.
+    # The report must not give one of the earlier failures as the cause of the freeze.
     processes = [process_of(platform, member) for member in topology(platform, CLUSTER).members]
     try:
         for pid in processes:

@@ -47,7 +47,7 @@ def test_the_installed_demo_runs_in_an_empty_folder_with_all_its_ports_taken(tmp
         ports = dict.fromkeys(("webhook_port", "api_port", "api_tls_port", "s3_port"), port)
         Settings(platform.home, platform.network, **ports).save()
         try:
-            # A switchover is half a minute shorter than a crash, which test_failover_drill.py covers.
+            # Use a switchover, which takes 30 s less than a crash. test_failover_drill.py tests the crash.
             command = [program, "demo", "--fault=switchover", f"--rows={MIN_ROWS}"]
             done = subprocess.run(command, cwd=empty, env=environment, capture_output=True, text=True, timeout=800)
             left = platform.leftovers()

@@ -1,4 +1,4 @@
-"""Notifications from real runs, to one receiver that stays up and one that is down for several runs of reap."""
+"""Tests of notifications from real runs. One receiver stays up, and the other is down for several runs of `reap`."""
 
 import pytest
 from notify_help import receiving, secret
@@ -12,7 +12,7 @@ def test_failed_backup_terminated_drill_and_approval_each_give_one_message(platf
     kube = platform.kube
 
     def titles(path: str) -> list[str]:
-        # Other scenarios share the platform, and its hourly check may find something.
+        # Ignore unrelated notifications, such as those from the hourly check of other scenarios' clusters.
         return [title for title in receiver.titles(path) if title.startswith(("backup on", "failover-drill"))]
 
     with receiving() as receiver:

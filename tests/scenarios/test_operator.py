@@ -99,7 +99,8 @@ async def healthy_pods(kube: Kube, name: str, servers: int) -> list[dict[str, An
     if len(pods) != servers or not all(is_ready(pod) for pod in pods):
         return None
     if any(names.ANNOTATION_CREATION in (pod["metadata"].get("annotations") or {}) for pod in pods):
-        return None  # If killed now, the group could restart from a member that is not yet in the metadata.
+        # Not ready yet. If the group were killed now, it could restart from a member that is not in the metadata.
+        return None
     if any(names.FINALIZER_MEMBER not in pod["metadata"]["finalizers"] for pod in pods):
         return None
     private = decode_secret(await kube.get("secrets", f"{name}-privsecrets", NAMESPACE))
@@ -138,7 +139,10 @@ async def router_address(kube: Kube, name: str) -> str:
 
 
 async def routed(kube: Kube, name: str, statement: str) -> list[Any]:
-    """Run a statement through the Router. Wait for its port, which is closed while it knows of no primary."""
+    """Run a statement through the Router.
+
+    First wait for the read-write port, which the Router keeps closed until it finds a primary.
+    """
     import mysql.connector
 
     async def working_address() -> str | None:
@@ -249,7 +253,7 @@ async def test_cluster_with_a_name_that_is_too_long_is_invalid(platform: Platfor
     obj = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": meta, "spec": spec}
     try:
         await kube.create("innodbclusters", obj)
-    except Exception as error:  # The API server may enforce the limit too.
+    except Exception as error:  # The API server may already reject a name that is too long.
         assert "28" in str(error)
         return
 

@@ -70,7 +70,7 @@ def writes(platform: Platform, cluster: str) -> Iterator[list[int]]:
 
 
 def kill_step(platform: Platform, run: str) -> None:
-    """Delete the running pod of a run without a grace period, as the loss of its node would."""
+    """Delete a run's active pod without a grace period, to simulate a node failure."""
     (pod,) = platform.kube.all("pods", f"{WORKFLOW_LABEL}={run}", "status.phase=Running")
     platform.kube.delete("pods", pod["metadata"]["name"], grace_seconds=0)
 
@@ -133,7 +133,7 @@ def test_errant_transaction_is_refused_then_discarded_by_a_clone(platform: Platf
         newest = sql(platform, demo, member.pod, "FLUSH LOCAL BINARY LOGS", "SHOW BINARY LOGS")[-1][0]
         purge = (f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")
         wait_for(lambda: len(sql(platform, demo, member.pod, *purge)) == 1, "the purge")  # noqa: B023
-    # The operator rejoins a member within a second, unless it has an errant transaction by then.
+    # Add the errant transaction at once. Otherwise, the operator would rejoin the member within a second.
     errant = ("SET GLOBAL super_read_only = OFF", f"SET gtid_next = '{ERRANT}'", "CREATE SCHEMA errant")
     sql(platform, demo, pod, "STOP GROUP_REPLICATION", *errant)
     before = claims(platform)

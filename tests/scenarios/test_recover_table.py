@@ -40,7 +40,10 @@ def assert_nothing_left(platform, run):
 
 @contextmanager
 def held_before_swap(platform, run):
-    """Lock the cluster for another run, and enter the block when the recovery has staged its tables."""
+    """Pause a recovery before it swaps its tables, by holding the cluster lock on behalf of another run.
+
+    The block is entered once the recovery has staged its tables.
+    """
     kube = platform.kube
     wait_for(lambda: journal.find(kube, run), "the recovery to start")
     cluster_lock.acquire(kube, CLUSTER, cluster_lock.ClusterLock("other", "test", cluster_lock.now()))

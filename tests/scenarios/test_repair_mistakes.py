@@ -1,6 +1,7 @@
-"""Finds, previews and repairs mistakes with the commands that `tiphys binlogs list` prints, while clients write.
+"""Tests that find, preview and repair mistakes with the commands that `tiphys binlogs list` suggests.
 
-Run it with `-s` to see the commands, their output and the figures. TIPHYS_KILL_SEED repeats the choice of kill points.
+Clients keep writing during the repairs. Run pytest with `-s` to see the commands, their output and the measurements.
+Set `TIPHYS_KILL_SEED` to reproduce the points at which a step is killed.
 """
 
 import base64
@@ -33,7 +34,10 @@ CLUSTER = "mistakes"
 WRONG_DELETE = f"DELETE FROM shop.customers WHERE id <= {CUSTOMERS // 2}"
 WORK_TABLES = "SELECT 1 FROM information_schema.tables WHERE table_schema = 'tiphys' AND table_name LIKE 'undo%'"
 KILLS_PER_RUN = (4, 4, 2)
-"""Argo retries a step three times, so the fourth kill fails the run, and the command must be repeated."""
+"""Number of times to kill the step in each run.
+
+Argo retries a step three times. A fourth kill therefore fails the run, and the test submits the command again.
+"""
 
 
 def random_key():
@@ -50,7 +54,7 @@ class Repairs:
         self.platform, self.shop, self.figures = platform, ShopClients(platform, CLUSTER), []
 
     def run(self, command, exit_code=0, **environment):
-        """Run a command line as the user would. If `exit_code` is None, accept any and print nothing."""
+        """Run a command line. Unless `exit_code` is None, also print its output and check its exit code."""
         environment = {**self.platform.environment, "COLUMNS": "80", **environment}
         done = subprocess.run([TIPHYS, *shlex.split(command)[1:]], capture_output=True, text=True, env=environment)
         if exit_code is not None:
@@ -59,7 +63,10 @@ class Repairs:
         return done
 
     def find(self, mistake, filters, sign=""):
-        """Make a mistake, wait until it is listed with `sign`, and return the commands that preview and repair it."""
+        """Run the SQL in `mistake`, and return the suggested commands that preview and repair it.
+
+        This waits until `tiphys binlogs list` shows the mistake and its output contains the text `sign`.
+        """
         command = f"tiphys binlogs list -c {CLUSTER} --since {datetime.now(UTC).isoformat()} {filters}"
         self.shop.sql(mistake)
         self.began = time.monotonic()
@@ -74,7 +81,7 @@ class Repairs:
         return re.findall(r"^  (tiphys .*)", text.partition("To preview")[2].replace("\\\n", ""), re.MULTILINE)[:2]
 
     def record(self, what, done, expected_errors=(), outage=(0, 0)):
-        """Check the clients' errors since the mistake, and note the figures of its repair."""
+        """Check that the clients saw only expected errors since the mistake, and record the timings of the repair."""
         ended = time.monotonic()
         self.shop.wait_for_writes()
         attempts = set(self.shop.between(self.began, ended)) - set(self.shop.between(*outage))
@@ -170,7 +177,7 @@ def interrupted_undo(repairs):
     preview, repair = repairs.find(WRONG_DELETE, "--table shop.customers --kind delete")
     with ThreadPoolExecutor(1) as pool:
         for kills in KILLS_PER_RUN:
-            # Without a lower rate, the undo would end before the second kill.
+            # Throttle the undo, so that it does not finish before the second kill.
             running = pool.submit(repairs.run, f"{repair} -p rows-per-second=300 -p batch-rows=20", int(kills > 3))
             for _ in range(kills):
                 pod = wait_for(lambda: repairs.undo_pod(killed), "the next attempt")
@@ -178,7 +185,8 @@ def interrupted_undo(repairs):
                     time.sleep(chance.uniform(0, 2))
                 else:
                     repairs.wait_for_rows(chance.randint(1, 500))
-                if len(killed) % 3 == 2:  # The step gets SIGTERM, and one second to end.
+                # For every third kill, delete the pod instead. The step then gets SIGTERM and one second to exit.
+                if len(killed) % 3 == 2:
                     platform.kube.delete("pods", pod["name"], grace_seconds=0)
                 else:
                     os.kill(

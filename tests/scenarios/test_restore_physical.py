@@ -40,7 +40,11 @@ def change_root_password(shop, password):
 
 
 def restore_with_killed_pod_and_sidecar(platform, **parameters):
-    """Kill the step during the copy, force its retry to another address, and make the sidecar fail after the clone."""
+    """Run a physical restore with three faults.
+
+    The step is killed during the copy, its retry is forced to use another address, and the operator's sidecar fails
+    after the clone.
+    """
     kube = platform.kube
     run = platform.submit("restore", cluster=COPY, create="true", backup="latest", from_cluster=SOURCE, **parameters)
 

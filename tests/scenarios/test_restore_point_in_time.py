@@ -114,7 +114,7 @@ class Shop:
     def check_recovery(self, tables, cutoff=None, servers=1, **target):
         """Recover into a new cluster, and check every member's rows.
 
-        Each must have all rows acknowledged by `cutoff`, and none that were sent later.
+        Each member must have all rows that were acknowledged by `cutoff`, and no rows that were sent later.
         """
         cutoff, name = cutoff or datetime.now(UTC), f"copy-{uuid.uuid4().hex[:6]}"
         new = {"cluster": name, "create": "true", "servers": servers, "routers": 0}
@@ -211,7 +211,8 @@ def test_archive_gap_is_reported_before_a_cluster_is_created(platform, shop):
     shop.find_statement("orders", "DROP")
     done = platform.run("restore", cluster="never", create="true", backup=backup, until="latest")
     named = re.search(rf"has a gap after backup {backup}: (\S+)", platform.logs(done))
-    assert done.phase == "Failed" and GtidSet.parse(named[1]).contains(lost)  # the gap may also contain Router writes
+    # The gap may be larger than the lost transactions, because the Router also writes.
+    assert done.phase == "Failed" and GtidSet.parse(named[1]).contains(lost)
     assert platform.kube.find("innodbclusters", "never") is None
 
 
@@ -229,7 +230,8 @@ def test_replay_continues_after_its_primary_is_killed_and_the_member_rejoins(pla
         eventually(lambda: platform.kube.find("innodbclusters", name) and topology(platform, name).primary)
         with connect(platform, name) as connection:
             eventually(lambda: has_channel(connection) and query(connection, f"TABLE {table}"), seconds=300)
-            query(connection, f"LOCK TABLE {table} READ")  # blocks the replay until the operator has finished
+            # Block the replay with a table lock until the operator has finished setting up the cluster.
+            query(connection, f"LOCK TABLE {table} READ")
             assert query(connection, f"TABLE {table}") < [(2000,)]
             wait_until_healthy(platform, name)
             kill_server(query(connection, "SELECT @@pid_file")[0][0])
@@ -250,7 +252,10 @@ UPDATES = 3000
 
 @pytest.fixture(scope="module")
 def counter(platform):
-    """A single-server cluster whose archive increments a row. An event records the value that each server sees."""
+    """A single-server cluster whose binlog archive contains many increments of one row.
+
+    A scheduled MySQL event records which values of that row each server sees.
+    """
     platform.succeeds("deploy-cluster", cluster="counter", servers=1, routers=0, mycnf="sync_binlog=0")
     shop = Shop(platform, "counter")
     shop.commit(f"INSERT INTO {shop.schema}.orders VALUES (0)")
@@ -302,7 +307,8 @@ def test_recovery_survives_a_server_restart_without_running_events_early(platfor
 
     def terminate():
         (pid,) = [pid for pid in platform.leftovers() if is_step(pid, name)]
-        os.kill(pid, signal.SIGSTOP)  # On SIGTERM, the step would remove the channel.
+        # Send SIGSTOP first, so that the step cannot handle SIGTERM and remove the replication channel.
+        os.kill(pid, signal.SIGSTOP)
         platform.kube.patch("workflows", run, {"spec": {"shutdown": "Terminate"}})
         os.kill(pid, signal.SIGKILL)
         assert platform.ended(run).phase == "Failed"

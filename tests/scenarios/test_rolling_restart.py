@@ -23,7 +23,11 @@ def snapshot(platform: Platform, cluster: str) -> ClusterSnapshot:
 
 
 def promote_unregistered_member(platform: Platform, cluster: str) -> str:
-    """Delete a pod and make its server the primary as soon as it is ONLINE, before the operator registers it."""
+    """Promote a member that is not yet in the cluster metadata.
+
+    This deletes a secondary's pod and makes the new server the primary as soon as it is ONLINE, before the operator
+    registers it.
+    """
     for _ in range(TRIES):
         wait_until_healthy(platform, cluster)
         pod = topology(platform, cluster).secondaries[0].pod

@@ -1,4 +1,4 @@
-"""undo-transaction on the local platform: the plan, the approval, a killed pod and a terminated run."""
+"""Tests of `undo-transaction` on the local platform: planning, approval, a killed pod and a terminated run."""
 
 import json
 

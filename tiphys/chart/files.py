@@ -21,7 +21,10 @@ FOLDER = "../../charts/tiphys"
 """Location of the chart, relative to manifests/base."""
 OBJECTS = "objects"
 SHARED_EVENTS = "shared-events"
-"""Chart folder that replaces `events` if the event bus is shared. The other folders are named after Tiphys parts."""
+"""Chart folder that is used instead of `events` if the event bus is shared.
+
+Each of the other folders is named after a part of Tiphys.
+"""
 NAMESPACE = "@NAMESPACE@"
 WEBHOOK = "tiphys-webhook"
 SECRETS = {"tiphys-s3": "@S3_SECRET@", WEBHOOK: "@WEBHOOK_SECRET@", "tiphys-backup-key": "@BACKUP_KEY_SECRET@"}
@@ -55,7 +58,7 @@ def _on_shared_bus(objects: list[Object]) -> list[Object]:
     text = json.dumps(shared_bus.move_to_shared_bus(events, NAMESPACE, "events-namespace-placeholder"))
     text = text.replace("events-namespace-placeholder", "@EVENTS_NAMESPACE@")
     text = text.replace(shared_bus.shared_name(WEBHOOK, NAMESPACE), SECRETS[WEBHOOK])
-    # Object names need a separate placeholder, because a long namespace name is shortened in them.
+    # Object names get their own placeholder, because they contain a shortened form of a long namespace name.
     text = text.replace(f"-{NAMESPACE}-", "-@TEAM@-")
     return list(json.loads(text))
 
@@ -76,7 +79,8 @@ def _metadata() -> Object:
 def _with_placeholders(node: Any, key: str = "") -> Any:
     """Return a copy with placeholders for the step image and the Secret names."""
     if isinstance(node, dict) and node.get("resources") == ["secrets"] and node.get("resourceNames") == [NOTIFY_SECRET]:
-        # An account and a role have the same name as this Secret. The step finds its name through tiphys-settings.
+        # Replace this Secret's name only in RBAC rules, because a ServiceAccount and a Role have the same name.
+        # The notification step reads the actual Secret name from tiphys-settings.
         return {**node, "resourceNames": ["@NOTIFY_SECRET@"]}
     if isinstance(node, dict):
         return {name: _with_placeholders(child, name) for name, child in node.items()}

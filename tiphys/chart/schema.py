@@ -14,7 +14,7 @@ KILL_SWITCH = "drills"
 OPTIONAL_SETTINGS = ("s3-prefix", "mysql-tls-verify")
 """Settings that the schema allows even if no manifest refers to them."""
 
-# Helm 3 and 4 both evaluate patterns with Go's regexp package, which has no lookahead.
+# These patterns avoid lookahead, because Helm 3 and 4 evaluate them with Go's regexp package.
 _DNS_LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 _OBJECT_NAME = r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?"
 _LABEL_VALUE = r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
@@ -25,7 +25,10 @@ _REPOSITORY = rf"([A-Za-z0-9.-]+(:[0-9]+)?/)?{_PATH_PART}(/{_PATH_PART})*"
 _BOOLEAN = {"type": "boolean"}
 _STRING = {"type": "string"}
 _SCALAR = {"type": ["string", "number", "boolean"]}
-"""YAML reads an unquoted `on` as a boolean and `8` as a number. The templates convert both to strings."""
+"""Schema for a scalar value, which the templates convert to a string.
+
+Booleans and numbers are allowed because YAML parses an unquoted `on` or `8` as such.
+"""
 _LABEL = _SCALAR | {"pattern": f"^({_LABEL_VALUE})?$"}
 _SETTING_RULES: dict[str, Object] = {
     # Argo reads this setting directly, and fails every run if the value is not an integer.
@@ -77,7 +80,7 @@ def values_schema(objects: list[Object]) -> Object:
             ),
         },
         "serviceAccount": _fields(annotations=_map(_KEY, _SCALAR)),
-        # Helm passes `global` and `enabled` to a subchart.
+        # Allow `global` and `enabled`, which Helm passes to this chart if it is used as a subchart.
         "global": {"type": "object"},
         "enabled": _BOOLEAN,
     }
@@ -89,7 +92,7 @@ def values_schema(objects: list[Object]) -> Object:
 
 
 def _declared_cluster() -> Object:
-    """Return the schema for an entry in `clusters`. The steps would ignore any other key or value."""
+    """Return the schema for an entry in `clusters`. It rejects keys and values that the steps would ignore."""
     labels = {}
     for key, values in declaration.LABELS.items():
         spellings: list[str | bool] = [text for value, others in values.items() for text in (value, *others)]

@@ -169,7 +169,8 @@ def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog) -> dict[str, 
     try:
         clusters = clusters_with_declared(cluster)
     except NotFound:
-        clusters = []  # The operator is not installed here. The backups may be from another cluster.
+        # The operator is not installed in this Kubernetes cluster, but the bucket may have backups from another.
+        clusters = []
     return decisions(catalog, clusters, cluster.namespace, active_leases(bucket, catalog.at)[0])
 
 

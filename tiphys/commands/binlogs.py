@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 _json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _name = click.option(
-    "-c", "--cluster", "name", metavar="NAME", required=True, help="MySQL cluster, which need not exist any more."
+    "-c", "--cluster", "name", metavar="NAME", required=True, help="MySQL cluster. It may have been deleted."
 )
 
 
@@ -81,7 +81,7 @@ def binlogs() -> None:
 @_name
 @_period_options
 @_filter_options
-@click.option("--unusual", is_flag=True, help="Show only transactions that differ from the routine ones.")
+@click.option("--unusual", is_flag=True, help="Show only transactions that are unusual for their table and kind.")
 @click.option(
     "--limit", type=click.IntRange(min=1), default=20, show_default=True, help="Maximum number of transactions to show."
 )
@@ -126,7 +126,7 @@ def list_transactions(
         shortlist = Shortlist(limit, window.focus, tables, parse_kinds(kinds), unusual)
 
         def add_if_key_matches(summary: Summary) -> None:
-            # TRUNCATE and DROP remove every row, although they log none.
+            # TRUNCATE and DROP match every key, because they remove all rows without logging row events.
             emptied = {change for change in summary.changes if change.kind in ("truncate", "drop") and summary.damaged}
             shortlist.add(summary, rows.hits | emptied)
 
@@ -162,7 +162,7 @@ def list_transactions(
 @click.option(
     "--limit", type=click.IntRange(min=1), default=10, show_default=True, help="Maximum number of rows to show."
 )
-@click.option("--history", metavar="ID", help="History to read, if the cluster has reused the GTID.")
+@click.option("--history", metavar="ID", help="Binlog history to read, if the GTID occurs in more than one.")
 @_json
 @_mysql
 @endpoint_option
@@ -198,7 +198,7 @@ def show_transaction(
     except BadParameters as error:
         raise click.UsageError(str(error)) from None
     if len(gtids) != 1:
-        raise click.UsageError(f"GTID={gtid} names {len(gtids)} transactions. Specify exactly one.")
+        raise click.UsageError(f"GTID={gtid} contains {len(gtids)} transactions. Specify exactly one.")
     rows, live = _row_search(tables, kinds, keys, limit), LiveServer(cluster, name, mysql) if mysql else None
     with bucket_of(cluster, endpoint) as bucket:
         summary = ArchiveReader(cluster, bucket, name, live).transaction(next(iter(gtids)), rows, history)
@@ -219,7 +219,8 @@ def show_transaction(
 def show_status(cluster: Cluster, name: str | None, as_json: bool, endpoint: str | None) -> None:
     """Show the recoverable time ranges, gaps and lag.
 
-    A cluster that is recreated with the same name starts a new history. The newest history is shown first.
+    If a cluster is deleted and recreated with the same name, its archive starts a new binlog history. The newest
+    history is shown first.
     """
     from steps.dumps.catalog import read_catalog
     from tiphys.binlogs.reading import HOW_TO_ARCHIVE, archived_clusters, no_archive, read_extents
@@ -253,10 +254,10 @@ def show_status(cluster: Cluster, name: str | None, as_json: bool, endpoint: str
 @endpoint_option
 @cluster_options
 def export_files(cluster: Cluster, name: str, folder: Path, endpoint: str | None, **period: str | None) -> None:
-    """Export a period as files that mysqlbinlog can read.
+    """Export the binlogs of a period as files that mysqlbinlog can read.
 
-    Each file is a whole piece of the archive, so it may extend beyond the period. The files are not encrypted, and they
-    contain row values and password hashes. Damaged pieces are skipped, and the exit code is then 1.
+    Archive files are exported whole, so they may extend beyond the period. The exported files are not encrypted, and
+    they contain row values and password hashes. Damaged files are skipped, and the exit code is then 1.
     """
     from tiphys.binlogs.reading import ArchiveReader
     from tiphys.runs.s3 import bucket_of

@@ -28,11 +28,13 @@ def clusters(cluster: Cluster, everywhere: bool, as_json: bool, endpoint: str | 
     from tiphys.fleet.table import lines, wrapped
 
     now = datetime.now(UTC)
-    gc.disable()  # The S3 clients mostly allocate long-lived objects, so garbage collection only costs time.
+    # Disable garbage collection to save time. The S3 clients mostly allocate long-lived objects.
+    gc.disable()
     try:
         rows, notes = survey(cluster, now, everywhere=everywhere, endpoint=endpoint)
     finally:
-        gc.freeze()  # Otherwise, the next collection and those at exit would visit all of these objects.
+        # Exclude the new objects from later garbage collections, including those at exit, to save time.
+        gc.freeze()
         gc.enable()
     if as_json:
         document = {"at": now.isoformat(timespec="seconds"), "clusters": [row.values() for row in rows], "notes": notes}

@@ -120,7 +120,7 @@ def _examine(
         host=options.host or pack.EXAMPLE_HOST,
         allow=options.allow or (pack.EXAMPLE_RANGE,),
         repository=options.repository or pack.EXAMPLE_REPOSITORY,
-        # An installation made with Helm or Kustomize has no saved options.
+        # Fall back to the installed objects' ID, because Helm and Kustomize installations have no saved options.
         instance_id=instance.choose(requested.instance_id, options.instance_id or instance.id_of(found.objects)),
     )
     objects = pack.load(options, kube.namespace).objects

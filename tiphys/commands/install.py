@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from tiphys.install.selection import Selection
 
 WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
-"""Doctor checks for the components that an install waits for. If a check fails, waiting cannot succeed."""
+"""Names of the doctor checks that must pass for an install to become ready."""
 
 
 @click.command()
@@ -37,7 +37,7 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
 @click.option(
     "--only-node-permissions",
     is_flag=True,
-    help="Grant node permissions to an existing installation, also one made with Helm, and change nothing else.",
+    help="Only grant node permissions to an existing installation. This also works for a Helm installation.",
 )
 @click.option(
     "--overlay",
@@ -158,7 +158,7 @@ def install(
         _preview(install_plan, diff=diff)
         return
     checks_image = then_wait and not skip_checks
-    # Upgrading to an image that does not start would stop the backups.
+    # An upgrade to a step image that cannot start would stop the backups.
     # If the namespace already exists, check the image before installing.
     had_namespace = plan.has_namespace(kube)
     if checks_image and had_namespace:

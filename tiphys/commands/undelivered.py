@@ -45,5 +45,5 @@ def undelivered(cluster: Cluster, forget: tuple[str, ...], output: str | None) -
     elif not letters:
         click.echo(f"Namespace {cluster.namespace} has no undelivered events.")
     else:
-        # Without -n, a pasted command would start the run in the kubeconfig's default namespace.
+        # Include `-n` in the printed commands, so that they do not start runs in the kubeconfig's default namespace.
         click.echo("\n".join(lines(letters, cluster.where.namespace or "")))

@@ -64,10 +64,10 @@ def create_metadata(
 
 
 def may_begin(current: _Function, self: Any, join: Any, diagnosis: Any, expected: int, busy: bool) -> bool:
-    """Return whether a join may start.
+    """Return whether a member may start to join the group.
 
-    In addition to the current rules, refuse a rejoin if another member is being handled and at most half of the servers
-    are ONLINE.
+    This adds one rule to the current implementation. A rejoin is refused if the operator is busy with another member
+    and at most half of the servers are ONLINE.
     """
     group = diagnosis.group
     lacks_majority = group is not None and 2 * sum(peer.state == "ONLINE" for peer in group.peers) <= expected

@@ -23,7 +23,8 @@ COLORS = {"PASS": "green", "FAIL": "red"}
 def say(text: str, indent: str = INDENT) -> None:
     """Print a wrapped paragraph."""
     wrapper = textwrap.TextWrapper(WIDTH, indent, indent, break_long_words=False, break_on_hyphens=False)
-    print(wrapper.fill(text), flush=True)  # click.echo would bypass the spinner's redirection of stdout.
+    # Use `print`, because `click.echo` would bypass the spinner's redirection of stdout.
+    print(wrapper.fill(text), flush=True)
 
 
 @contextmanager
@@ -59,10 +60,11 @@ def print_result(report: Mapping[str, Any], page: Path) -> None:
 
 
 def print_next_steps(cluster: str, stays_up: bool) -> None:
-    """Print commands to try next, in the order in which to run them."""
+    """Print the commands that the user can try after the demo, in order."""
     commands = []
     activate = Path(sys.prefix) / "bin" / "activate"
-    if "MAKELEVEL" in os.environ and activate.exists():  # Outside make, `tiphys` is not on PATH.
+    # If make started the demo, the user must activate the virtual environment to get `tiphys` on PATH.
+    if "MAKELEVEL" in os.environ and activate.exists():
         commands.append(f". {shlex.quote(os.path.relpath(activate))}")
     if home := os.environ.get("TIPHYS_HOME"):
         commands.append(f"export TIPHYS_HOME={shlex.quote(home)}")

@@ -94,7 +94,10 @@ class Runs:
         return run
 
     def _read(self, name: str) -> Object:
-        """Return a run, retrying for up to `OUTAGE_SECONDS`. A webhook responds before its run exists."""
+        """Return a run, retrying for up to `OUTAGE_SECONDS` if it is missing or the API server is unreachable.
+
+        The run can be missing at first, because the webhook responds before the run is created.
+        """
         for _ in poll(OUTAGE_SECONDS, interval=POLL_SECONDS):
             with suppress(NotFound, Unreachable):
                 return self._cluster.workflow(name)
@@ -104,7 +107,7 @@ class Runs:
         events = []
         for row in rows(run):
             if row.pod and row.phase == "Running":
-                with suppress(ToolError, HTTPError, OSError):  # the pod is starting or gone
+                with suppress(ToolError, HTTPError, OSError):  # The pod is still starting or has been deleted.
                     for line in self._cluster.pod_log(row.pod, tail=20):
                         with suppress(ValueError, KeyError, TypeError):
                             events.append(json.loads(line)["event"])

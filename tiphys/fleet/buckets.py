@@ -44,8 +44,7 @@ class Buckets:
         client = self._clients.get(root, lambda: self._opened.enter_context(closing(_new_client(root))))
         bucket = self._opened.enter_context(open_bucket(settings, client))
         older = bucket.unprefixed
-        # If Tiphys has no data outside the key prefix, search only under the prefix. This saves five requests per
-        # cluster.
+        # If no Tiphys data is outside the key prefix, search only under it, which saves five requests per cluster.
         if older is not None and not self._unprefixed.get(root, lambda: _may_have_data(older)):
             return bucket.own
         return bucket
@@ -56,7 +55,8 @@ class _Once(Generic[_T]):
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._known: list[tuple[Settings, Future[_T]]] = []  # Settings are not hashable.
+        # Use a list instead of a dict, because `Settings` is not hashable.
+        self._known: list[tuple[Settings, Future[_T]]] = []
 
     def get(self, settings: Settings, compute: Callable[[], _T]) -> _T:
         own: Future[_T] = Future()
@@ -75,7 +75,8 @@ class _Once(Generic[_T]):
 def _may_have_data(root: Bucket) -> bool:
     try:
         return bool({FOLDER, VERIFICATIONS, BINLOGS, HISTORY} & set(root.folders("")))
-    except ObjectUnreadable:  # An S3 policy may allow listing the folders but not the bucket's root.
+    except ObjectUnreadable:
+        # Assume that there is data. An S3 policy may allow listing the folders but not the bucket's root.
         return True
 
 
@@ -84,6 +85,6 @@ def _new_client(settings: Settings) -> Any:
         client = settings.client(CONNECTIONS)
     except StepError as error:
         raise ToolError(str(error)) from error
-    # botocore loads the paginator's model on first use without a lock, so every thread would repeat the work.
+    # Load the paginator's model now. botocore loads it lazily without a lock, so every thread would load it again.
     client.get_paginator("list_objects_v2")
     return client

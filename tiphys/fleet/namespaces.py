@@ -18,7 +18,7 @@ from tiphys.runs.s3 import settings_of
 
 @dataclass
 class Namespace:
-    """The objects of one namespace. A string in place of a value is the reason why it could not be read."""
+    """The objects that were read from one namespace. A field that could not be read contains the error message."""
 
     name: str
     clusters: list[Object] | str
@@ -64,7 +64,7 @@ def find_namespaces(cluster: Cluster) -> tuple[dict[str, list[Object] | None], l
 def read_namespace(cluster: Cluster, name: str, known: Sequence[Object] | None, endpoint: str | None) -> Namespace:
     """Read a namespace, and record errors in the result instead of raising them.
 
-    `known` is the namespace's InnoDBClusters if the caller has already listed them, and otherwise None.
+    `known` contains the namespace's InnoDBClusters if the caller has already listed them. Otherwise it is None.
     """
     cluster = copy.copy(cluster)  # The copy shares the original's HTTP connections.
     cluster.namespace = name

@@ -26,7 +26,7 @@ from steps.s3.retry import ObjectUnreadable
 from tiphys.fleet.row import Result
 
 HISTORY = "history"
-"""S3 folder of the drill history. The name is duplicated here because `steps.game_day.history` is slow to import."""
+"""S3 folder of the drill history. It is not imported from `steps.game_day.history`, which is slow to load."""
 
 
 class Manifests:
@@ -49,7 +49,7 @@ class StoredCluster:
     """The data of one cluster in a bucket. The constructor and all methods raise StepError if S3 cannot be read.
 
     Attributes:
-        unreadable: Error by backup name for each manifest that was needed but could not be read.
+        unreadable: The error message for each manifest that could not be read, by backup name.
     """
 
     def __init__(self, manifests: Manifests, namespace: str, cluster: str) -> None:
@@ -109,8 +109,8 @@ class StoredCluster:
     def _span(self, extent: Extent) -> Span | None:
         """Return the latest recoverable period of a binlog history, or None if it has none.
 
-        To save requests, this begins with the backups made around the start of the history. It stops at the first
-        backup from which a recovery can reach the end of the history.
+        To save requests, the search starts with the backups made around the start of the history. It stops at the first
+        backup that can be recovered to the end of the history.
         """
         position = bisect_left(self._names, f"{self._cluster}-{extent.begin.astimezone(UTC):%Y%m%d-%H%M%S}")
         backups = []
@@ -136,13 +136,14 @@ class StoredCluster:
             try:
                 backup = self._manifests.request(name).result()
             except ObjectNotFound:
-                continue  # The backup is unfinished.
+                continue  # A backup without a manifest is unfinished.
             except (InvalidDump, ObjectUnreadable) as error:
                 self.unreadable[name] = str(error)
                 continue
             if backup.namespace == self._namespace:
                 yield backup
-            else:  # Another namespace uses this cluster name, so prefetch the next manifests.
+            else:
+                # This backup is from another namespace. More may follow, so prefetch the next manifests.
                 for following in names[index + 1 : index + CONCURRENCY]:
                     self._manifests.request(following)
 

@@ -31,7 +31,7 @@ _RUNS_KEPT = timedelta(days=7)
 def survey(
     cluster: Cluster, now: datetime, *, everywhere: bool = False, endpoint: str | None = None, workers: int = WORKERS
 ) -> tuple[list[Row], list[str]]:
-    """Return the rows sorted by namespace and name, and notes about clusters that may be absent from them.
+    """Return one row per cluster, sorted by namespace and name, and notes about clusters that may be missing.
 
     Raises:
         ToolError: The API server does not respond, or rejects the credentials.
@@ -45,7 +45,8 @@ def survey(
     else:
         names = {cluster.namespace: listed}
     with ExitStack() as stack:
-        opened = stack.enter_context(ExitStack())  # The buckets are closed after the threads have ended.
+        # Enter this stack before the thread pools, so that the buckets stay open until all threads have finished.
+        opened = stack.enter_context(ExitStack())
         manifests, clusters, namespaces = (stack.enter_context(ThreadPoolExecutor(workers)) for _ in range(3))
         buckets = Buckets(opened, manifests)
 
@@ -83,7 +84,7 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
     if isinstance(namespace.runs, str):
         row.mark_unknown(namespace.runs, "drill")
     row.drill = last_drill(name, runs)
-    # Also read the drill history in S3 if the Workflow is old, because a newer drill's Workflow may have expired first.
+    # If the last drill is old, also read the history in S3, because a newer drill's Workflow may have expired.
     needs_history = row.drill is None or row.drill.at is None or now - row.drill.at > _RUNS_KEPT
     with _or_unknown(row, *(field for field in DETAILS if needs_history or field != "drill")):
         if isinstance(namespace.settings, str):

@@ -45,7 +45,7 @@ def execute(kube: Kube, plan: Plan, remembered: dict[str, str], *, force: bool, 
     for change in sorted(plan.by(DELETE), key=lambda change: order.sort_key(change.wanted), reverse=True):
         kube.delete(change.wanted)
         report(DELETE, change.name)
-    # Do not leave a token in a namespace that an uninstall would no longer search.
+    # Delete the Secrets in namespaces that are no longer used, because a later uninstall would not find them.
     for secret in members(kube, {("", "Secret")}, old_namespaces - namespaces):
         if secret["metadata"]["namespace"] != kube.namespace:
             kube.delete(secret)

@@ -1,8 +1,8 @@
-"""Points the templates at the artifact repository of Tiphys instead of the namespace's default one.
+"""Configures the templates to use the Tiphys artifact repository instead of the namespace's default repository.
 
-Argo fails a run if its `artifactRepositoryRef` does not resolve, and does not fall back to the default (`Resolve` in
-workflow/artifactrepositories). The templates in manifests/base therefore have no reference, so that installations with
-a default repository keep working.
+If an `artifactRepositoryRef` does not resolve, Argo fails the run instead of falling back to the default (`Resolve` in
+workflow/artifactrepositories). The reference is therefore added at install time. The templates in manifests/base omit
+it, so that they keep working in namespaces with a default repository.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ KEY = "default"
 def use_own_repository(objects: Iterable[Object]) -> list[Object]:
     """Return the objects with a reference to `CONFIG_MAP` in each template that has artifacts.
 
-    The other templates, such as reap, then still run if the ConfigMap is missing.
+    Templates without artifacts, such as `reap`, get no reference, so that they can run even if the ConfigMap is
+    missing.
     """
     return [
         {**manifest, "spec": {**manifest["spec"], "artifactRepositoryRef": {"configMap": CONFIG_MAP, "key": KEY}}}

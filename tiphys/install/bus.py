@@ -19,7 +19,7 @@ from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
 Object = dict[str, Any]
 Volume = tuple[str, str, int]
-"""Access mode, storage class ("" for the default class) and size in bytes."""
+"""A bus volume, as (access mode, storage class, size in bytes). The default storage class is ""."""
 
 ARGO = "argoproj.io/v1alpha1"
 

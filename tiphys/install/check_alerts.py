@@ -15,7 +15,7 @@ Object = dict[str, Any]
 
 
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
-    """Validate the ConfigMap against the rules among `objects`. Yield nothing if it does not exist."""
+    """Validate the alert mapping ConfigMap against the rules in `objects`. Yield nothing if there is no mapping."""
     try:
         data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/configmaps/{MAPPING}").get("data") or {}
     except (Forbidden, NotFound):

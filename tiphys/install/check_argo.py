@@ -20,7 +20,10 @@ CONFIG, INSTANCE = "argo-config", "argo-instance-id"
 PARALLELISM_LABEL = "workflows.argoproj.io/parallelism-limit"
 """Namespace label that overrides the controller's `namespaceParallelism`."""
 SPARE_SLOTS = 6
-"""Workflow slots needed in addition to the binlog archivers: four runbooks (the default limit) and two schedules."""
+"""Number of concurrent Workflows needed in addition to the binlog archivers.
+
+This allows for four runbooks (the default limit) and two scheduled runs.
+"""
 SHORT_TTL_SECONDS = 3600
 
 _DEFAULTS = "workflowDefaults.spec"
@@ -56,7 +59,7 @@ _HARMFUL = (
         "`tiphys logs` cannot show the logs of steps whose pods were deleted",
     ),
 )
-"""Settings that cause problems whenever they are set, as (check, level, setting, effect)."""
+"""Controller settings that cause problems if they are set at all. Each entry is (check, level, setting, effect)."""
 
 
 def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: bool) -> Iterator[Finding]:
@@ -77,7 +80,7 @@ def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: 
 
 
 def check_installed(installed: list[Object], instance_id: str) -> Iterator[Finding]:
-    """Yield an error if installed objects start runs with a different instance ID, such as after a partial patch."""
+    """Yield an error if an installed object starts runs with another instance ID, for example after a partial patch."""
     if names := [display_name(manifest) for manifest in installed if instance.ids_of(manifest) - {instance_id}]:
         shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
         text = f"{shown}: expected runs with {_describe(instance_id)}; other runs stay Pending"
@@ -142,7 +145,7 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     needed = archivers + SPARE_SLOTS
     if limit >= needed:
         return
-    # A game day waits for its drills, so it needs two slots.
+    # Fewer than two free slots is an error, because a game day occupies one slot while its drill needs another.
     level = ERROR if limit - archivers < 2 else WARNING
     effect = "game days or all runs wait forever" if level == ERROR else "backups and cleanups may have to wait"
     text = f"{name} allows {limit} concurrent Workflows, and binlog archivers use {archivers} of them: {effect}"

@@ -17,7 +17,10 @@ _PHYSICAL = re.compile(r"""\bmethod=["']?physical\b""", re.IGNORECASE)
 
 
 def check(kube: Kube) -> Iterator[Finding]:
-    """Yield a finding if a cluster schedules physical backups. Other checks report missing CRDs and permissions."""
+    """Check that the backup key exists if any cluster schedules physical backups.
+
+    Yield nothing if a CRD or a permission is missing, because other checks report that.
+    """
     wanted = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}}
     try:
         names = ", ".join(with_physical_backups(clusters_with_declared(kube.cluster)))

@@ -20,7 +20,10 @@ STAND_IN = "mysql-local"
 """Image name of the stand-in operator for tests and trials (images/mysql-local)."""
 _LABEL = "app.kubernetes.io/"
 _MANAGED_LABELS = frozenset({"eventsource-name", "sensor-name", "mysql.oracle.com/cluster"})
-"""Labels that mark workloads created by a controller. Such workloads may use its image, but are not controllers."""
+"""Labels on the workloads that a controller creates.
+
+These workloads can use the controller's image, so the labels are needed to distinguish them from the controller.
+"""
 
 
 @dataclass(frozen=True)
@@ -132,7 +135,10 @@ def is_controller(part: Upstream, container: Object) -> bool:
 
 
 def _is_labelled(part: Upstream, labels: dict[str, str], name: str) -> bool:
-    """Return whether a workload's labels identify it as the controller. A mirror may have renamed the image."""
+    """Return whether a workload's labels identify it as the controller.
+
+    This finds a controller even if a registry mirror has renamed its image.
+    """
     if part.part_of not in (labels.get(f"{_LABEL}part-of"), labels.get(f"{_LABEL}name")):
         return False
     # Argo Server has the same part-of label, so check the component too.

@@ -23,7 +23,7 @@ def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
             f"  --type=kubernetes.io/dockerconfigjson --from-file={KEY}=$HOME/.docker/config.json",
         )
         try:
-            # Read only the key names, because the values may be binary.
+            # Do not decode the Secret's values, which may be binary. Only the key names are needed.
             data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/secrets/{name}").get("data") or {}
         except Forbidden:
             yield Finding(

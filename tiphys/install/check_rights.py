@@ -34,7 +34,7 @@ def of_objects(kube: Kube, objects: Iterable[Object]) -> set[Right]:
         try:
             resource = kube.resource(version, kind)
         except UnknownKind:
-            # The CRD check reports this. Without the CRD, the resource name is unknown.
+            # Skip a kind whose CRD is missing, because its resource name is unknown. The CRD check reports the problem.
             continue
         scope = namespace or kube.namespace if resource.namespaced else ""
         if kind == "EventSource":
@@ -44,7 +44,10 @@ def of_objects(kube: Kube, objects: Iterable[Object]) -> set[Right]:
 
 
 def given_by(objects: Iterable[Object], namespace: str) -> set[Right]:
-    """Return the permissions that the roles grant. To create a role, a user needs all of them, or `escalate`."""
+    """Return the permissions that the roles in `objects` grant.
+
+    Kubernetes lets a user create a role only if the user has all of its permissions, or the `escalate` verb.
+    """
     rights = set()
     for manifest in objects:
         if manifest["kind"] in ("Role", "ClusterRole"):

@@ -54,7 +54,7 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
         host = urlsplit(settings.endpoint or "").hostname or ""
         is_unreachable = isinstance(cause, StepError) and cause.exit_code == 75
         if host.endswith(_CLUSTER_DOMAINS):
-            # A connection error is inconclusive here, and any response may have come from a proxy.
+            # A cluster-internal host cannot be checked from outside the cluster. Any response may be from a proxy.
             return Finding(
                 "s3", WARNING, f"{where} has a cluster-internal address and cannot be checked from this machine"
             )

@@ -85,7 +85,7 @@ def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
         "image": image.name,
         "command": ["python", "-c", _PROGRAM],
         "terminationMessagePolicy": "FallbackToLogsOnError",
-        # A ResourceQuota may require both requests and limits.
+        # Set both requests and limits, because a ResourceQuota may require them.
         "resources": {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}},
         "securityContext": {
             "allowPrivilegeEscalation": False,
@@ -125,7 +125,7 @@ def _temporary(kube: Kube, pod: Object) -> Iterator[None]:
     finally:
         if is_main:
             signal.signal(signal.SIGTERM, previous)
-        # The pod may exist even if the request to create it failed.
+        # Always look for the pod, because it may exist even if the create request failed.
         if kube.find(pod) is not None:
             kube.delete(pod)
 

@@ -14,7 +14,7 @@ _SIGN = {CREATE: "+", CHANGE: "~", DELETE: "-"}
 
 
 def lines(changes: list[Change], *, whole: bool = False) -> Iterator[str]:
-    """Yield a diff of the changed objects. Created and deleted objects are only named, unless `whole` is set."""
+    """Yield a diff of the changed objects. Show only the names of created and deleted ones, unless `whole` is set."""
     for change in changes:
         if change.action not in _SIGN:
             continue

@@ -1,4 +1,4 @@
-"""Reads what a namespace already contains, which determines the defaults of an install."""
+"""Reads the existing objects in a namespace, from which an install derives its defaults."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def has_other_workflows(kube: Kube) -> bool:
             listed = kube.all(kube.resource(ownership.ARGO, kind))
         except (Forbidden, NotFound, UnknownKind):
             continue
-        # Skip runs that refer to a template. The template is checked instead, unless an uninstall has removed it.
+        # Skip runs of a template in this namespace. The template is checked instead, if it still exists.
         if any(not ownership.is_tiphys(item) and not _runs_local_template(item) for item in listed):
             return True
     return False

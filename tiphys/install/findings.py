@@ -42,7 +42,10 @@ class Finding:
         return [*_wrap(self.text, width, head, " " * len(head)), *fix]
 
     def for_namespace(self, namespace: str) -> Finding:
-        """Return the finding with -n added to its install commands, to avoid creating a second installation."""
+        """Return the finding with `-n NAMESPACE` added to the `tiphys install` commands that it suggests.
+
+        Without the option, these commands would create a second installation in the default namespace.
+        """
         return replace(
             self, fix=tuple(re.sub(r"(?<=tiphys install )(?=--)", f"-n {namespace} ", line) for line in self.fix)
         )

@@ -49,7 +49,7 @@ def assign(objects: list[Object], instance_id: str) -> list[Object]:
 
 
 def ids_of(one: Object) -> set[str]:
-    """Return the instance IDs of the runs that an object starts, if any. A run without an ID is listed as ""."""
+    """Return the instance IDs that an object gives to the runs that it starts. "" stands for runs without an ID."""
     return {instance_labels(part).get(INSTANCE_LABEL, "") for part in _labelled_parts(one)}
 
 

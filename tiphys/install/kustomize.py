@@ -57,7 +57,7 @@ def build(folder: Path, onto: list[Object] | None = None) -> list[Object]:
 
 
 def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
-    """Return the objects moved to `namespace`, including the Namespace itself and the subjects of role bindings."""
+    """Return copies of the objects in `namespace`. This also renames the Namespace and updates binding subjects."""
     moved = _copy(objects)
     old_namespaces = {manifest["metadata"]["name"] for manifest in moved if manifest["kind"] == "Namespace"}
     for manifest in moved:
@@ -66,7 +66,7 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
         elif manifest["kind"] not in CLUSTER_WIDE:
             manifest["metadata"]["namespace"] = namespace
         if manifest["kind"] == "EventSource":
-            # Kustomize does this through base/namespace-fields.conf, the only entry in `configurations`.
+            # Update the namespaces that the EventSource watches, as base/namespace-fields.conf makes Kustomize do.
             for watch in manifest["spec"].get("resource", {}).values():
                 watch["namespace"] = namespace
         for subject in manifest.get("subjects", []):

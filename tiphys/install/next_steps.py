@@ -62,7 +62,7 @@ def webhook(objects: list[Object], options: InstallOptions, example: str, *, is_
             yield f"\nThe webhook is at {url}, and accepts calls from {', '.join(options.allow)}. To try it:"
         else:
             scheme = "https" if TLS in options.overlays else "http"
-            # The certificate is issued for the Service's name, which does not match the forwarded address.
+            # Add `--insecure`, because the certificate is issued for the Service's name and not for 127.0.0.1.
             url = f"{'--insecure ' if scheme == 'https' else ''}{scheme}://127.0.0.1:12000"
             yield f"\nThe webhook is at {scheme}://{service}.{namespace}.svc:12000\ninside the cluster. To try it here:"
             yield f"  kubectl -n {namespace} port-forward service/{service} 12000 &"

@@ -25,9 +25,9 @@ class Grant:
     """The node permissions of a namespace.
 
     Attributes:
-        objects: Its ClusterRoleBindings and their ClusterRoles.
+        objects: The namespace's ClusterRoleBindings and their ClusterRoles.
         is_visible: Whether the user may list these kinds. If not, `objects` is empty.
-        names_taken: Whether another namespace uses the names without a suffix.
+        names_taken: Whether another namespace already uses the default object names, which have no namespace suffix.
     """
 
     objects: list[Object] = field(default_factory=list)

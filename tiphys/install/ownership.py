@@ -43,7 +43,7 @@ def check(live: Object, namespace: str) -> None:
         return
     if release := helm_release(live):
         raise NotOurs(f"{name} is managed by {release}")
-    # Check only Argo objects. Objects of other kinds have the prefix tiphys-, and users may create them in advance.
+    # Only Argo objects can conflict. All other names start with `tiphys-`, and users may create those in advance.
     if live["apiVersion"] == ARGO and not is_tiphys(live):
         raise NotOurs(f"{name} exists and is not part of Tiphys")
 

@@ -186,8 +186,7 @@ def load(options: InstallOptions, namespace: str) -> Pack:
 
 
 def _is_selected(manifest: Object, options: InstallOptions) -> bool:
-    # With an existing bus, also omit the NetworkPolicy and PodDisruptionBudget named tiphys-eventbus.
-    # They would otherwise select the pods of the existing bus.
+    # With an existing bus, also omit our NetworkPolicy and PodDisruptionBudget, which would select that bus's pods.
     if not options.own_bus and (manifest["kind"] == "EventBus" or manifest["metadata"]["name"] == "tiphys-eventbus"):
         return False
     optional = {

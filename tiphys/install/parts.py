@@ -8,7 +8,10 @@ LABEL = "tiphys.dev/part"
 """Label that names the optional part to which an object belongs. Objects of the team kit do not have this label."""
 
 KIT = "kit"
-"""The team kit: templates, schedules, accounts and settings. It needs no permanent pods or cluster-wide permissions."""
+"""The required part of Tiphys, called the team kit: templates, schedules, service accounts and settings.
+
+It needs no long-running pods or cluster-wide permissions.
+"""
 NODES = "nodes"
 """The cluster-wide permissions, which an administrator grants to a namespace."""
 EVENTS = "events"

@@ -28,7 +28,7 @@ class Change:
         before: The existing object, or None.
         after: The result of a server-side dry run, or `wanted` if the namespace does not exist yet.
         conflicts: Fields that other managers have set to a different value.
-        left: Values that other managers have set and that are kept.
+        left: Values from other field managers that the install leaves unchanged.
     """
 
     action: str
@@ -137,14 +137,14 @@ def stale(kube: Kube, parent: Object | None, desired: Iterable[Object], *, leave
         return (*applyset.group_kind(manifest), meta.get("namespace") or kube.namespace, meta["name"])
 
     names = set(map(identity, desired))
-    # The ApplySet parent does not list node permissions that were granted separately.
+    # Handle node permissions separately, because the ApplySet parent omits those that were granted on their own.
     kinds = applyset.kinds_of(parent) - node_permissions.KINDS - {("", "Namespace")}
     if not leave_nodes:
         kinds |= node_permissions.KINDS
     return [
         Change(DELETE, manifest, manifest, {})
         for manifest in members(kube, kinds, applyset.namespaces_of(parent))
-        # The token and keys belong to the user and are not in the manifests.
+        # Never prune the user's token and keys, although they are not in the manifests.
         if manifest["kind"] != "Secret"
         and not (manifest["metadata"].get("annotations") or {}).get(GIVEN)
         and identity(manifest) not in names
@@ -170,8 +170,7 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
                 except NotFound:
                     continue
                 except Forbidden:
-                    # The shared event bus namespace holds only some of these kinds, but always has EventSources and
-                    # Sensors.
+                    # In a shared bus's namespace, only EventSources and Sensors must be listable. Skip other kinds.
                     if namespace == kube.namespace or kind in ("EventSource", "Sensor"):
                         raise
                     continue
@@ -180,7 +179,7 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
 
 
 def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: bool) -> Change:
-    # A dry run requires the namespace to exist. If it does not, the object must be new.
+    # If the namespace does not exist yet, its objects are all new, and a dry run for them would fail.
     in_namespace = kube.resource(desired["apiVersion"], desired["kind"]).namespaced
     live = kube.find(desired) if namespace_exists or not in_namespace else None
     if live is not None:
@@ -198,7 +197,7 @@ def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: boo
         after = kube.apply(desired, force=force, dry_run=True)
     except Conflict as error:
         conflicts = tuple(f"{cause['field']}: {cause['message']}" for cause in error.causes) or (error.message,)
-        # Force the dry run to show the result in the diff. If that fails too, there is another problem to report.
+        # Repeat the dry run with `force`, so that the diff can show the result. Any error here is not a conflict.
         after = kube.apply(desired, force=True, dry_run=True)
     except ToolError as error:
         raise type(error)(f"{display_name(desired)}: {error.message}") from error
@@ -209,11 +208,12 @@ def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: boo
 
 
 def _with_kill_switch(desired: Object, live: Object | None) -> tuple[Object, tuple[str, ...]]:
-    """Copy an active kill switch from the live settings ConfigMap. Return the result and a description of the value.
+    """Carry the kill switch over from the live settings ConfigMap, unless drills are enabled.
 
-    Earlier versions applied the `drills` key. If Tiphys is still recorded as the key's only field manager, an apply
-    that
-    omitted the key would delete it.
+    Return the updated ConfigMap and a description of the copied value.
+
+    Earlier versions of Tiphys applied the `drills` key. If Tiphys is still the key's only field manager, applying the
+    ConfigMap without the key would delete it.
     """
     if live is None or (desired["kind"], desired["metadata"]["name"]) != ("ConfigMap", SETTINGS):
         return desired, ()

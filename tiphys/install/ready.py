@@ -14,14 +14,19 @@ Object = dict[str, Any]
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}
-"""For each kind, the label on the Deployment that Argo Events creates for it."""
+"""Maps each kind to the label by which Argo Events links a Deployment to an object of that kind."""
 _POD_LABELS = {"EventBus": "eventbus-name", **_DEPLOYED}
 SETTLE_SECONDS = 10.0
-"""How long new pods must stay up. A Sensor pod that cannot connect is reported as ready until it exits."""
+"""How long new pods must stay ready before the install succeeds.
+
+A Sensor pod that cannot connect to the bus is reported as ready until it exits.
+"""
 
 
 def watch(kube: Kube, objects: list[Object], seconds: float, settle_seconds: float = 0) -> Iterator[dict[str, str]]:
-    """Yield the objects that are not ready, with reasons, whenever they change. The last item is empty on success.
+    """Yield a mapping from each object that is not ready to the reason, whenever that mapping changes.
+
+    If all objects become ready in time, the last mapping is empty.
 
     Args:
         settle_seconds: Time for which all pods must be ready without a restart.
@@ -113,7 +118,7 @@ def _describe_missing(kube: Kube, manifest: Object) -> str:
 def _ready_pods(deployment: Object) -> int:
     """Return the number of ready pods in a Deployment's current revision.
 
-    Old pods do not count. After a change, they keep running until the new pods are ready.
+    Pods of older revisions are excluded, because they keep running during a rollout until the new pods are ready.
     """
     status = deployment.get("status") or {}
     counts = {name: int(status.get(name) or 0) for name in ("replicas", "updatedReplicas", "readyReplicas")}

@@ -54,7 +54,7 @@ class Removal:
         kept: Secrets that the user asked to keep.
         namespace: The Namespace if the install created it, or None.
         others: Other objects in the namespace, as ``Kind/name``. The namespace is kept if there are any.
-        notes: Explanations of what else stays.
+        notes: Messages about other things that the uninstall keeps.
     """
 
     going: list[Object]
@@ -172,7 +172,7 @@ def _active_runs(kube: Kube) -> list[Object]:
 
 
 def _uses_tiphys(workflow: Object) -> bool:
-    """Return whether a Workflow or WorkflowTemplate is part of Tiphys or names one of its ServiceAccounts."""
+    """Return whether a Workflow or WorkflowTemplate is part of Tiphys or uses a Tiphys ServiceAccount."""
     spec = (workflow.get("status") or {}).get("storedWorkflowTemplateSpec") or workflow.get("spec") or {}
     accounts = [part.get("serviceAccountName") or "" for part in (spec, *(spec.get("templates") or []))]
     return ownership.is_tiphys(workflow) or any(account.startswith("tiphys-") for account in accounts)
@@ -185,7 +185,7 @@ def _template(run: Object) -> str:
 
 
 def _archives_binlogs(run: Object) -> bool:
-    """Return whether a run is a binlog archiver or its schedule. Such runs are always active and safe to stop."""
+    """Return whether a run archives binlogs or starts archivers. Such runs are always active and safe to stop."""
     schedule = (run["metadata"].get("labels") or {}).get("workflows.argoproj.io/cron-workflow")
     return _template(run) == "archive-binlogs" or schedule == "schedule-binlogs"
 
@@ -201,7 +201,7 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
     deadline = polling.now() + seconds
     delete_objects(kube, removal.going[:-1], deadline, report)
     _remove(kube, removal.going[-1:], deadline, report)
-    # List again, because objects that Argo Events created, such as volumes, have now been deleted.
+    # List the objects again, because those that Argo Events created, such as volumes, are gone by now.
     others = all_objects(kube)
     if removal.namespace is not None and not others:
         _remove_namespace(kube, removal.namespace, deadline, report)
@@ -257,7 +257,7 @@ def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
 def wait_until_gone(find_remaining: Callable[[], list[Object]], deadline: float, report: Report) -> list[Object]:
     """Poll until `find_remaining` returns nothing, reporting progress. Return the objects left at the deadline."""
     # Most objects disappear within one polling interval.
-    # Wait that long before reporting progress, even if the deadline has passed.
+    # Wait one interval before reporting progress, even if the deadline has passed.
     for _ in polling.poll(PAUSE_SECONDS, interval=PAUSE_SECONDS):
         if not find_remaining():
             return []

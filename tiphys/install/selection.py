@@ -13,7 +13,7 @@ from tiphys.install.pack import GITHUB, SIZES, TLS, InstallOptions
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
 NONE = "none"
-"""Value of --events-namespace that moves the EventSources and Sensors back to the installation's namespace."""
+"""Value of `--events-namespace` that stops using a shared event bus."""
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
@@ -112,7 +112,7 @@ def _with_installed_events(kube: Kube, options: InstallOptions) -> InstallOption
 
 
 def _events(kube: Kube, saved: InstallOptions, parts: Parts) -> tuple[bool, str]:
-    """Return whether to install the events part, and the namespace of the shared bus or ""."""
+    """Return whether to install the events part, and the namespace of the shared bus ("" if there is none)."""
     if parts.kit or parts.events is False:
         return False, ""
     if parts.events_namespace == NONE:
@@ -128,12 +128,12 @@ def _needing_events(requested: InstallOptions) -> str:
 
 
 def _nodes(kube: Kube, found: Existing, parts: Parts, is_first: bool) -> tuple[bool, bool]:
-    """Return whether to apply the node permissions, and whether to leave them as they are."""
+    """Return two flags: whether to apply the node permissions, and whether to leave existing ones untouched."""
     if parts.node_permissions or is_first:
         return True, False
     if not found.grant.is_visible or not node_permissions.may_manage(kube):
         return False, True
-    # --kit does not revoke a grant, because a team repeats that option with each upgrade.
+    # `--kit` keeps existing node permissions, because teams pass that option again on every upgrade.
     return found.grant.exists and parts.node_permissions is None, False
 
 

@@ -1,11 +1,12 @@
-"""Moves a team's EventSources and Sensors to a namespace whose event bus several teams share.
+"""Moves a team's EventSources and Sensors to the namespace of a shared event bus.
 
-An EventSource can only use a bus in its own namespace, but a Sensor can create objects in any namespace. Each team gets
-its own Sensors, because Argo Events passes a Sensor's spec in one environment variable of at most 128 KiB.
-The calendar is left out: without it, the kit's CronWorkflow `weekly-game-day` starts the game days.
+An EventSource can only use a bus in its own namespace, but a Sensor can create objects in any namespace. Teams cannot
+share one Sensor, because Argo Events passes a Sensor's spec in an environment variable, which is limited to 128 KiB.
+The calendar EventSource is not installed on a shared bus. The CronWorkflow `weekly-game-day` starts the game days
+instead.
 
 Anyone who can create a pod, an EventSource or a Sensor in the shared namespace can read every team's token and use
-every team's account. Only administrators may have that access, and nothing here grants it.
+every team's ServiceAccount. Only administrators should have that access, and Tiphys does not grant it.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ TEAM = "tiphys.dev/team"
 SENSOR_ROLE = "tiphys-events"
 """Name of the Role and RoleBinding that let the Sensors create runs. Both stay in the team's namespace."""
 LONGEST_NAMESPACE = 30
-"""Longer names are shortened, so that the name of the webhook's Service fits in 63 characters."""
+"""Namespace names above this length are shortened, so that the webhook's Service name fits in 63 characters."""
 
 _CALENDAR = ("calendar", "tiphys-calendar")
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
@@ -35,19 +36,20 @@ _POD_LABELS = ("eventsource-name", "sensor-name")
 
 
 def shared_name(name: str, namespace: str) -> str:
-    """Return the name of a team's object in the shared namespace, such as tiphys-shop-webhook for tiphys-webhook.
+    """Return the name of a team's object in the shared namespace.
 
-    Names cannot collide between teams, provided that no object's name is a suffix of another name of the same kind.
+    For example, `tiphys-webhook` in namespace `shop` becomes `tiphys-shop-webhook`. The results are unique across teams
+    as long as no original name is a suffix of another name of the same kind.
     """
     if len(namespace) > LONGEST_NAMESPACE:
         namespace = f"{namespace[:22]}-{hashlib.sha256(namespace.encode()).hexdigest()[:8]}"
-    # With the suffix "tls", the Ingress Secret of namespace x-webhook would collide with x's tiphys-webhook-tls.
+    # Without this special case, `tiphys-tls` in namespace `x-webhook` would collide with `tiphys-webhook-tls` in `x`.
     ending = "ingress-tls" if name == "tiphys-tls" else name.removeprefix("tiphys-")
     return f"tiphys-{namespace}-{ending}"
 
 
 def move_to_shared_bus(objects: list[Object], namespace: str, events_namespace: str) -> list[Object]:
-    """Return the objects of an install in `namespace`, with its events on the bus `default` in `events_namespace`.
+    """Return the objects for `namespace`, changed to use the event bus `default` in `events_namespace`.
 
     Call this after all other changes, because it renames objects. If `events_namespace` is "", nothing changes.
 
@@ -71,7 +73,10 @@ def move_to_shared_bus(objects: list[Object], namespace: str, events_namespace: 
 
 
 def _belongs_to_bus(manifest: Object) -> bool:
-    """Return whether an object is the EventBus or applies to its pods. The shared bus's owner manages such objects."""
+    """Return whether an object is the EventBus or selects the bus's pods.
+
+    On a shared bus, these objects are managed by the bus's owner and not by the team.
+    """
     selected = _selector(manifest).get("matchLabels") or {}
     return manifest["kind"] == "EventBus" or "eventbus-name" in selected
 
@@ -80,7 +85,8 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
     kind, metadata = manifest["kind"], manifest["metadata"]
     for subject in manifest.get("subjects", []):
         subject |= {"name": shared_name(subject["name"], namespace), "namespace": events_namespace}
-    if kind in ("Role", "RoleBinding"):  # They grant access to the team's namespace, so they stay there.
+    # Roles and RoleBindings stay in the team's namespace, because they grant access to it.
+    if kind in ("Role", "RoleBinding"):
         return manifest
     metadata["namespace"] = events_namespace
     metadata["labels"][TEAM] = namespace
@@ -94,7 +100,7 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
 
 
 def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:
-    """Yield the location of each reference to another moved object, as a (dict, key) or (list, index) pair."""
+    """Yield the places where a manifest refers to another renamed object, as (dict, key) or (list, index) pairs."""
     spec = manifest.get("spec", {})
     if "serviceAccountName" in spec.get("template", {}):
         yield spec["template"], "serviceAccountName"
@@ -104,7 +110,7 @@ def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:
             for endpoint in (*spec.get("webhook", {}).values(), *hooks, *(hook["webhook"] for hook in hooks)):
                 for field in _SECRET_FIELDS:
                     if field in endpoint:
-                        # Endpoints may share one reference, which must not be renamed twice.
+                        # Copy the reference first. Several endpoints may share one dict, which would be renamed twice.
                         endpoint[field] = dict(endpoint[field])
                         yield endpoint[field], "name"
         case "Sensor":

@@ -16,13 +16,13 @@ class Upstream:
         word: Prefix of its check names.
         version: The version that Tiphys was developed against.
         oldest: Minimum supported version.
-        namespace: Namespace in which its own manifests install it.
+        namespace: Default namespace in its upstream manifests.
         images: Possible image names of its controller.
         part_of: Value of its `app.kubernetes.io/part-of` label.
         api: API group and version of its kinds.
         kinds: The kinds that Tiphys uses.
         how: Commands that install `version`.
-        lacked: Description of what fails in versions before `oldest`, or "".
+        lacked: Description of the problem with versions before `oldest`, or "".
     """
 
     name: str

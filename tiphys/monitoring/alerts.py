@@ -50,17 +50,18 @@ def _schedules(**matchers: str) -> str:
 
 
 def _overdue(last: str, seconds: int, installed: str) -> str:
-    """Return a query for the namespaces in which the timestamp query `last` is more than `seconds` old.
+    """Return a query for the namespaces in which the timestamp `last` is more than `seconds` old.
 
-    A namespace also matches if `last` has no series for it but the query `installed` has one.
+    The query also matches a namespace that has a series for `installed` but none for `last`.
     """
     return f"time() - {last} > {seconds} or (({installed}) unless {last})"
 
 
 def _failed_recently(name: str, by: str, **matchers: str) -> str:
-    """Return a query for the failures of the last hour.
+    """Return a query for the failures in the last hour.
 
-    It uses a timestamp, because `increase` misses a counter's first value, also after a controller restart.
+    The query uses a timestamp metric instead of a counter. `increase` ignores a counter's first value, so it would miss
+    the first failure, including the first one after a controller restart.
     """
     return f"time() - max by ({by}) (last_over_time({series(name, phase=_FAILED, **matchers)}[1h])) < {_HOUR}"
 

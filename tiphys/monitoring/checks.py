@@ -7,7 +7,7 @@ from steps.health.backup_limit import BACKUP_DUE_HOURS
 from tiphys.monitoring.queries import CLUSTER, KEPT, by_namespace, latest, most, series
 
 RECENT = "1d"
-"""Time for which queries keep using a check's result after a restart of Argo's controller has erased the metric."""
+"""Lookback window for the result of a health check. It bridges restarts of Argo's controller, which erase metrics."""
 
 _KEYS = ", ".join(CLUSTER)
 _SEEN = "tiphys_cluster_seen_timestamp_seconds"
@@ -25,9 +25,10 @@ def last_check(window: str = KEPT, **matchers: str) -> str:
 
 
 def existing(expression: str) -> str:
-    """Return `expression` without deleted clusters, which an earlier check found but the last hourly check did not.
+    """Return `expression` without the series of deleted clusters.
 
-    Argo's controller keeps the series of a deleted cluster until it restarts.
+    A cluster is considered deleted if an earlier check found it but the last hourly check did not. The filter is needed
+    because Argo's controller keeps exporting old series until it restarts.
     """
     deleted = f"{latest(series(_SEEN))} < on (cluster_namespace) group_left () {last_check()}"
     return f"({expression}) unless on ({_KEYS}) ({deleted})"
@@ -48,7 +49,7 @@ def backup_limit(**matchers: str) -> str:
 
 
 def _backup_since_check(**matchers: str) -> str:
-    """Return a query for the start time of a backup that is too new for the last health check to have seen it."""
+    """Return a query for the start time of a backup that finished after the last health check."""
     start = _recent(series(_BACKUP_RUN, **matchers))
     end = most(f"{start} + {_recent(series('tiphys_backup_duration_seconds'))}")
     return f"({most(start)} and {end} > {most(_recent(series(_SEEN)))})"
@@ -67,7 +68,8 @@ def backup_age(**matchers: str) -> str:
 def stale_backups() -> str:
     """Return a query for the age of each cluster's newest backup, if that age exceeds the cluster's limit.
 
-    If no check reports on a cluster or its namespace, the default limit applies to its last backup run.
+    If there is no recent health check of the cluster or its namespace, the query compares the age of the last backup
+    run with the default limit.
     """
     by_default = (
         f"time() - {latest(series(_BACKUP_RUN))} > {BACKUP_DUE_HOURS * 3600} "
@@ -77,7 +79,7 @@ def stale_backups() -> str:
 
 
 def missing_backups() -> str:
-    """Return a query for the age of each cluster that has no usable backup although one is due."""
+    """Return a query for the clusters whose first usable backup is overdue. The value is the cluster's age."""
     age = f"time() - {reported(series('tiphys_cluster_created_timestamp_seconds'))}"
     has_none = f"{reported(series(_IN_BUCKET))} == {NO_BACKUP}"
     return existing(f"{age} > {backup_limit()} and {has_none} unless {_backup_since_check()}")

@@ -268,7 +268,7 @@ def _source() -> dict[str, Any]:
 
 
 def _choice(name: str, label: str) -> dict[str, Any]:
-    # A cluster that is only checked hourly has no runs of its own.
+    # Include the health check's metric, because a cluster that only gets the hourly check has no run metrics.
     names = "|".join(map(series, ("tiphys_runs_total", "tiphys_cluster_seen_timestamp_seconds")))
     query = f'label_values({{__name__=~"{names}"}}, {label})'
     return {

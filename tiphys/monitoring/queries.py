@@ -57,8 +57,9 @@ def latest(selector: str, *labels: str) -> str:
 def added(selector: str, lasting: str) -> str:
     """Return a query for a counter's increase over the range `lasting`, including the first value of any new series.
 
-    Argo's controller creates a counter at its first run, and `increase` ignores a series' first value. Without this
-    correction, the first run of each kind and the first run after a controller restart would not be counted.
+    Argo's controller creates a counter only when it counts the first run, and `increase` ignores the first value of a
+    series. Without this correction, the query would miss the first run of each kind, and the first run after a
+    controller restart.
     """
     grown = f"round(increase({selector}[{lasting}]))"
     first = f"(min_over_time({selector}[{lasting}]) unless {selector} offset {lasting})"

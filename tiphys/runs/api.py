@@ -45,9 +45,10 @@ class Address:
 
 
 def address(kubeconfig: str | None, namespace: str | None) -> Address:
-    """Select a cluster from the first of `kubeconfig`, KUBECONFIG, the local platform and the default kubeconfig.
+    """Select the cluster to use.
 
-    The --home option takes effect by overwriting KUBECONFIG before this is called.
+    The order of precedence is `kubeconfig`, the KUBECONFIG variable, the local platform, and the default kubeconfig.
+    The `--home` option works by overwriting KUBECONFIG before this function is called.
     """
     settings = Settings.load()
     selected = kubeconfig or os.environ.get("KUBECONFIG") or None

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def errors_by_rules(template: dict[str, Any], values: dict[str, str], rules: Mapping[str, Parameter]) -> list[str]:
-    """Normalize `values` in place, and return their errors against the steps' types, ranges and patterns.
+    """Normalize `values` in place, and return an error for each one that violates its type, range or pattern.
 
     Args:
         template: The WorkflowTemplate manifest.

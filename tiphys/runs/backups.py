@@ -25,7 +25,7 @@ def decisions(
 
     Args:
         clusters: The InnoDBClusters in `namespace`. Backups of other clusters use the default rules.
-        read: The active readers of each backup, by backup name.
+        read: The runs that are currently reading each backup, by backup name.
     """
     by_name = {str(item["metadata"]["name"]): item for item in clusters}
     decided: dict[str, Decision] = {}

@@ -123,7 +123,7 @@ def _headline(workflow: Object, steps: list[Row]) -> str:
         failed = [row for row in steps if row.pod and row.phase in FAILED]
         name = workflow["metadata"]["name"]
         if failed:
-            # In a single-step run, the step has the same name as the run.
+            # Omit the step's name if it equals the run's name, as it does in a single-step run.
             return "; ".join(f"{'' if row.name == name else f'{row.name}: '}{row.message}" for row in failed)
     return in_words(workflow, str((workflow.get("status") or {}).get("message") or ""))
 
@@ -156,7 +156,7 @@ def tree(
     root = Tree(label(Row("", 0, name, phase_of(workflow), message, seconds_of(workflow), "", 1)))
     branches = [root]
     for row in steps:
-        # The entrypoint is hidden. Its steps and the exit handler appear directly below the heading.
+        # Hide the entrypoint, and show its steps and the exit handler directly below the heading.
         del branches[max(row.depth, 1) :]
         branch = root if row.depth == 0 and row.name == name else branches[-1].add(label(row))
         if row.depth > 0:
@@ -237,9 +237,10 @@ class ChangeLines:
             return
         if row.phase == "Pending":
             if (row.id, row.message) in self._pending:
-                return  # a failing image pull alternates between two messages
+                # Print each message only once, because a failing image pull alternates between two messages.
+                return
             self._pending.add((row.id, row.message))
-        # Argo records only start and end times, so other changes use the current time.
+        # Use the current time for changes other than a start or an end, because Argo has no timestamp for them.
         at = row.at if row.at and (row.phase in DONE or row.id not in self._states) else datetime.now(UTC)
         self._states[row.id] = state
         after = f" after {format_duration(row.seconds)}" if row.seconds and row.phase in ENDED else ""
@@ -249,7 +250,7 @@ class ChangeLines:
 
 STYLES = {"PASS": "bold green", "FAIL": "bold red", "INVALID": "bold yellow", "ABORTED": "bold yellow"}
 _FOR_PROGRAMS = ("checked-at", "cluster-metrics", "critical-findings")
-"""Outputs that feed metrics and notifications, and repeat what the summary says."""
+"""Outputs that are not displayed, because they exist for metrics and notifications and duplicate the summary."""
 
 
 def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
@@ -257,10 +258,10 @@ def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
     hidden = (*leave_out, *_FOR_PROGRAMS)
     outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
     if "report" in outputs:
-        # Make clear that the value is not a local path.
+        # Relabel the output, so that users do not mistake its value for a local path.
         outputs["report (S3 key)"] = outputs.pop("report")
     if "plan" in outputs and "\n" not in outputs["plan"]:
-        # A plan with line breaks has its own layout. Names such as demo-0 must stay in one piece.
+        # Wrap a single-line plan, but do not break at hyphens, which would split names such as `demo-0`.
         outputs["plan"] = "\n".join(wrap(outputs["plan"], 80, break_long_words=False, break_on_hyphens=False))
     longest = max(map(len, outputs), default=0)
     ordered = sorted(outputs.items(), key=lambda item: ("\n" in item[1], item[0] != "verdict", item[0]))

@@ -10,21 +10,21 @@ from typing import Any, NamedTuple
 
 _STANDARD_FIELDS = ("time", "level", "event", "workflow", "step")
 
-# Each event name is followed by the name that earlier step images used for it.
+# In these tuples, each current event name is followed by its name in earlier step images.
 _PROGRESS = ("progress-reported", "progress")
 _FAILURES = ("step-failed", "failed", "step-crashed", "crashed")
 _BLOCKED = ("pod-stuck", "stuck", "eviction-blocked", "held")
 
 _RETRIES = ("s3-request-retried", "restore-interrupted")
 
-# Argo's executor runs in the step's container and marks its own lines with `argo`.
-# It also prints the exit status of a failed command (Argo Workflows, cmd/argoexec/commands, root.go, emissary.go).
+# Argo's executor writes to the step's log too, and marks its own lines with `argo=true`.
+# The executor also prints a failed command's exit status (Argo, cmd/argoexec/commands/root.go and emissary.go).
 _EXECUTOR = re.compile(r"time=\S+ level=\w+ msg=.* argo=true( .*)?")
 _EXECUTOR_ENDS = "sub-process exited"
 _EXIT_STATUS = re.compile(r"Error: (exit status \d+|signal: .+)")
 
-# Step images after 0.1.0 check the template version (steps.template_version).
-# Image 0.1.0 only prints click's usage error.
+# Step images after 0.1.0 detect a newer template themselves (see `steps.template_version`).
+# Image 0.1.0 only prints click's usage error, so the CLI adds this explanation.
 _OUTDATED_IMAGE = (
     "The step image is probably older than the template. Use the image of the Tiphys version that the templates were "
     "installed from. If you mirror the image or override its tag, update the mirror or the tag."
@@ -107,7 +107,7 @@ def progress(fields: dict[str, Any]) -> str:
 
 
 def _is_unknown_to_image(message: str, lines: list[str]) -> bool:
-    """Return whether the `step` program rejected a command or an option that it does not have."""
+    """Return whether the step failed because its image does not know a command or an option."""
     is_step_usage = any(line.startswith("Usage: step ") for line in lines)
     return is_step_usage and message.startswith(("No such option", "No such command"))
 

@@ -15,7 +15,7 @@ __all__ = ["ENDED", "nodes_of", "outputs_of", "supplied_parameters", "suspended_
 Object = dict[str, Any]
 _CHILD_FAILED = re.compile(r"child '(.+)' failed")
 _NOT_RETRIED = ("retryStrategy.", "No more retries left")
-"""Prefixes of Retry node messages that hide why the last attempt failed."""
+"""Prefixes of Argo's generic messages for a Retry node, which do not say why the last attempt failed."""
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
     now = now or datetime.now(UTC)
     attempts = {child for node in nodes.values() if node.get("type") == "Retry" for child in node.get("children") or []}
     shown = [node for key, node in nodes.items() if node.get("type") != "StepGroup" and key not in attempts]
-    # The hourly check has one such node per cluster, which only emits metrics.
+    # Hide the `record-metrics` nodes. The hourly check has one per cluster, and they only emit metrics.
     shown = [node for node in shown if node.get("templateName") != "record-metrics"]
     order = positions(nodes)
     shown.sort(key=lambda node: (node.get("startedAt") or "9", order[node["id"]]))
@@ -65,7 +65,7 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
         for node in shown:
             if (node.get("boundaryID") or "") in parents and node["id"] not in parents:
                 steps.append(_row(workflow, nodes, node, depth, now))
-                # Argo nests the steps of a retried template under its attempt nodes, which are not shown.
+                # Attempt nodes are hidden, so show their child steps directly under the retried step.
                 add({node["id"], *attempts.intersection(node.get("children") or [])}, depth + 1)
 
     add({""}, 0)
@@ -125,10 +125,11 @@ def in_words(workflow: Object, message: str) -> str:
 def positions(nodes: dict[str, Object]) -> dict[str, int]:
     """Return each node's position in the order in which the steps are defined.
 
-    Argo sorts nodes by ID. Start times are not enough, because they are in whole seconds and fast steps share one.
+    The Workflow status sorts nodes by ID, not in definition order. Sorting by start time would not work either, because
+    start times are in whole seconds and fast steps often start in the same second.
     """
     children = {child for node in nodes.values() for child in node.get("children") or []}
-    # Neither the entrypoint nor the exit handler is a child; the exit handler comes last.
+    # The roots are the entrypoint and the exit handler. Sort the exit handler last.
     roots = [key for key in nodes if key not in children]
     roots.sort(key=lambda key: (str(nodes[key].get("displayName")).endswith(".onExit"), str(nodes[key].get("name"))))
     order: dict[str, int] = {}

@@ -62,7 +62,8 @@ def stop(cluster: Cluster, name: str, shutdown: str) -> str:
         return str(patch["spec"]["shutdown"])
 
     try:
-        return retry_or_raise_conflict(change)  # the run may have started in the meantime
+        # Retry on a conflict, because the run may have started since it was read.
+        return retry_or_raise_conflict(change)
     except Conflict as error:
         raise ToolError(
             f"run {name} was not stopped, because it kept changing ({TRIES} attempts); try again"

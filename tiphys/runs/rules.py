@@ -1,7 +1,7 @@
 """Derives the types, ranges, patterns and help of a WorkflowTemplate's parameters from its steps.
 
-The installed template names its steps (``command: [step, NAME]``), and their options are looked up in this package. The
-lookup needs neither Argo nor Hera, so it takes a few hundredths of a second.
+An installed template runs each step with ``command: [step, NAME]``. This module looks up the options of these steps in
+the local package. It imports neither Argo nor Hera, so the lookup takes a few hundredths of a second.
 """
 
 from __future__ import annotations

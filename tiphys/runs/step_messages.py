@@ -15,9 +15,9 @@ from tiphys.runs.nodes import Row, rows
 ASK_SECONDS = 2.0
 """Minimum interval between two reads of the same pod."""
 LAST_LINES = 100
-"""Number of log lines to read from a failed step. Argo's executor appends one line for each output."""
+"""Number of log lines to read from a failed step, including the line that Argo's executor adds for each output."""
 UNINFORMATIVE = ("", "PodInitializing")
-"""Argo's status messages for a starting pod. They do not change even if the pod's first container cannot start."""
+"""Argo's generic messages for a starting pod. Argo keeps showing them even if the first container cannot start."""
 
 
 class StepMessages:
@@ -25,7 +25,7 @@ class StepMessages:
 
     Attributes:
         going: The latest log message of each running step.
-        why: The reason why a step failed or its pod does not start.
+        why: For each failed or stuck step, the reason why it failed or why its pod cannot start.
     """
 
     def __init__(self, cluster: Cluster):

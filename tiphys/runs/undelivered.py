@@ -10,7 +10,10 @@ from tiphys.runs.api import ARGO, Cluster
 
 
 def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
-    """Return the dead letters whose run does not exist, oldest first. `namespace` defaults to `cluster.namespace`."""
+    """Return the undelivered events (dead letters) that still have no run, oldest first.
+
+    `namespace` defaults to `cluster.namespace`.
+    """
     namespace = namespace or cluster.namespace
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     letters = [read(item) for item in cluster.call("GET", path, query={"labelSelector": LABEL})["items"]]

@@ -30,7 +30,9 @@ class WebhookResponse:
 
 
 def read_token(cluster: Cluster, secret: str = _TOKEN_SECRET) -> str:
-    """Return the webhook's token from `secret` in the team's namespace, or else from the namespace of its shared bus.
+    """Return the webhook's token.
+
+    It is read from `secret` in the team's namespace or, if it is not there, from the namespace of the shared event bus.
 
     Raises:
         ToolError: There is no token, or the user may not read it.
@@ -55,7 +57,7 @@ def read_token(cluster: Cluster, secret: str = _TOKEN_SECRET) -> str:
 
 
 def _events_namespace(cluster: Cluster) -> str:
-    """Return the namespace of the Sensor that may start the team's runs. The default is the team's namespace."""
+    """Return the namespace of the team's Sensor: that of the shared event bus if there is one, or else the team's."""
     path = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{cluster.namespace}/rolebindings/{SENSOR_ROLE}"
     with suppress(NotFound):
         for subject in cluster.call("GET", path).get("subjects") or []:
@@ -102,7 +104,7 @@ def post(url: str, template: str, values: dict[str, str], *, token: str, key: st
 
 
 def _parse_response(body: bytes, expected: str) -> WebhookResponse:
-    """Parse the response. Argo Events returns only "success", in which case the run's name is `expected`."""
+    """Parse the webhook's response. If it has no run name, as with Argo Events' plain "success", use `expected`."""
     try:
         document = json.loads(body)
         return WebhookResponse(str(document["workflow"]), bool(document.get("duplicate")))
