@@ -41,9 +41,9 @@ LONGEST = (
     "test_drill_abort",
     "test_operator_quorum_servers",
 )
-"""Test groups that start first, so that the run does not end with one worker busy and the others idle."""
+"""Test groups that are scheduled first, so that the run does not end with one worker busy and the others idle."""
 VERSITYGW_READY = "TIPHYS_TESTS_VERSITYGW_READY"
-"""Set once by the main process, because all workers must collect the tests in the same order."""
+"""Environment variable that is set only by the main process, so that all workers collect tests in the same order."""
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -52,7 +52,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def group_of(path: Path, fixtures: set[str]) -> str:
-    """Return the name of the group of files that runs in one worker, in a fixed order."""
+    """Return the xdist group of a test file. The files of a group run on one worker, in a fixed order."""
     if "three_members" in fixtures:
         return "three_members"
     if "one_member" in fixtures:
@@ -62,8 +62,11 @@ def group_of(path: Path, fixtures: set[str]) -> str:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
-    """Group the files by their shared server. While versitygw is being built, the files that need it run last."""
-    result = yield  # Only the selected tests remain after this.
+    """Group test files by the shared server that they use.
+
+    While versitygw is still being built, the files that need it are scheduled last.
+    """
+    result = yield  # Tests that were deselected are removed from `items` during this yield.
     fixtures: dict[Path, set[str]] = defaultdict(set)
     for item in items:
         if item.path.parent == HERE:
@@ -102,6 +105,6 @@ def three_members(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Ser
 
 @pytest.fixture(scope="module")
 def group(three_members: list[Server]) -> list[Server]:
-    """The shared servers at `THREE`, with the first as primary, and without the changes of earlier modules."""
+    """The three shared servers, cleared of the changes of earlier modules. The first server is the primary."""
     group_as_new(three_members)
     return three_members

@@ -1,7 +1,7 @@
-"""Real promtool evaluates every alerting rule on simulated histories of Argo's controller.
+"""Tests of every alerting rule with promtool, on simulated metric histories of Argo's controller.
 
-Each history has its own namespace, which names the case in promtool's output. It lists all alerts that must fire at
-its end, so every history also tests that the other rules do not fire.
+Each history has its own namespace, which identifies it in promtool's output. A history lists all alerts that must be
+firing when it ends, so it also tests that no other rule fires.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class History(Controller):
         return self
 
     def check(self, at: int, cluster: str = "shop", **values: float) -> History:
-        """Set the gauges of one cluster from the keys of the output cluster-metrics, as either check does."""
+        """Set a cluster's gauges as a health check does. `values` uses the keys of the `cluster-metrics` output."""
         values = {"checked": 1, "backup-timestamp": -1, "checked-at": at, **values}
         for metric in METRICS:
             if metric.key:
@@ -236,7 +236,7 @@ def test_stale_backup_alerts_a_day_after_the_checks_and_the_controller_stopped(p
 
 
 def test_backup_alerts_fire_exactly_if_the_check_has_a_finding(promtool: Promtool) -> None:
-    """The check's own code produces the gauges, for each combination of limit, opt-in, cluster age and backups."""
+    """Cover each combination of age limit, opt-in label, cluster age and backups, with gauges from the real check."""
     now, histories, expected = datetime.fromtimestamp(END, UTC), [], []
     states = ([], [(1, "")], [(3, "")], [(5, "PASS")], [(1, "FAIL")], [(1, "FAIL"), (3, "")])
     cases = [(a, b, c, d) for a in (2, 4) for b in ("on", "off") for c in (3, 100) for d in states]

@@ -37,7 +37,7 @@ def config_map(kube, name, data):
 
 @pytest.fixture(autouse=True)
 def namespace(kube, monkeypatch):
-    """Reset the namespace to the clusters db, which has opted in, and db-1."""
+    """Reset the namespace so that it has two clusters: `db`, which has opted in, and `db-1`, which has not."""
     monkeypatch.setattr(client, "connect", lambda _: kube)
     for resource in ("workflows", "workflowtemplates", "configmaps", "innodbclusters"):
         for item in kube.all(resource):

@@ -30,7 +30,10 @@ async def test_sigkill_loses_no_acknowledged_write(tmp_path: Path) -> None:
     versions: list[int] = []
 
     async def write(kube: Kube, name: str) -> None:
-        """Create a ConfigMap, increment it, and delete it if its name ends in "d". Record only acknowledged writes."""
+        """Create a ConfigMap and keep incrementing a counter in it, recording only the acknowledged writes.
+
+        If the name ends in "d", the ConfigMap is deleted after 20 increments.
+        """
         try:
             created = await kube.create("configmaps", config_map(name, NAMESPACE, n="0"))
             acknowledged[name] = 0

@@ -208,7 +208,7 @@ def test_a_workflow_has_no_status_subresource(api_client: client.ApiClient) -> N
     with pytest.raises(ApiException) as error:
         custom.patch_namespaced_custom_object_status(*resource, "w", {"status": {"phase": "Failed"}})
     assert error.value.status == 404
-    with pytest.raises(ApiException) as error:  # A PUT of a custom resource requires a resourceVersion.
+    with pytest.raises(ApiException) as error:  # A PUT of a custom resource requires a `resourceVersion`.
         custom.replace_namespaced_custom_object(*resource, "w", {"metadata": {"name": "w"}, "spec": {}})
     assert error.value.status == 422
     custom.delete_namespaced_custom_object(*resource, "w")

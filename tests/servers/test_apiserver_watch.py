@@ -93,7 +93,7 @@ def test_watch_resumes_from_its_version_and_ends_at_its_timeout(api: ApiServer, 
     core.delete_namespaced_config_map("b", NAMESPACE)
     with stream(api, f"resourceVersion={version}&timeoutSeconds=1") as response:
         assert types_and_names(read_events(response)) == [("ADDED", "b"), ("DELETED", "b")]
-    # Without a version, the watch starts with the current objects.
+    # A watch without a `resourceVersion` first lists the existing objects.
     with stream(api, "timeoutSeconds=1") as response:
         assert types_and_names(read_events(response)) == [("ADDED", "a")]
     with stream(api, "timeoutSeconds=1&sendInitialEvents=true&allowWatchBookmarks=1") as response:
@@ -154,6 +154,6 @@ async def test_subscription_that_exceeds_its_backlog_is_marked_overrun(
 def test_stalled_watcher_does_not_block_other_watchers(api: ApiServer, core: client.CoreV1Api) -> None:
     with stream(api, "timeoutSeconds=30"), stream(api, "timeoutSeconds=30") as good:
         big = "x" * 100_000
-        for number in range(60):  # 6 MB exceeds the socket buffers.
+        for number in range(60):  # Write 6 MB in total, which is more than the socket buffers can hold.
             core.create_namespaced_config_map(NAMESPACE, config_map(f"m{number}", NAMESPACE, v=big))
         assert len(read_events(good, 60)) == 60

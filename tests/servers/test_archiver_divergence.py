@@ -31,7 +31,7 @@ def commit_alone(server, *transactions):
 
 
 def archived_notes(archive, *notes):
-    """Return how often each note is in the archive."""
+    """Return the number of times that each of `notes` occurs in the archived binary logs."""
     content = b""
     for piece in archive.pieces(range(1, archive.extent().last.number + 1)):
         with open_file(archive.bucket, piece, None) as file:
@@ -72,7 +72,8 @@ def test_diverged_secondary_is_avoided_and_forks_history_only_as_primary(pair, b
 @pytest.mark.soak
 def test_errant_write_on_followed_secondary_is_not_archived(pair, bucket, capsys):
     shop = Archived(pair, bucket)
-    with shop.archiving_across_forks(max_lag=60):  # the archiver notices late that the member has left
+    # With this high `max_lag`, the archiver is slow to notice that the member has left the group.
+    with shop.archiving_across_forks(max_lag=60):
         shop.commit(insert("a"))
         eventually(lambda: shop.archive.extent().last.source.startswith(f"{shop.name}-1/"))
         sql(pair[1], "STOP GROUP_REPLICATION")

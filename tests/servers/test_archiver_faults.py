@@ -116,7 +116,8 @@ def test_every_kind_of_transaction_has_the_same_commit_time_on_all_members(shop,
     ):
         shop.commit(*statements)
     comparable = shop.executed() - before
-    shop.commit("SET original_commit_timestamp = 0", insert)  # as when replicating from MySQL 5.7
+    # A transaction replicated from MySQL 5.7 has no commit timestamp.
+    shop.commit("SET original_commit_timestamp = 0", insert)
     write(shop, applied_on=group)
     gtids = shop.executed() - before
     times = [read_commits(item, shop.account, gtids) for item in read_logs(shop.addresses, shop.account)]
@@ -140,7 +141,7 @@ def test_a_working_stream_is_kept_while_no_member_answers_new_connections(shop):
 
 @pytest.mark.soak
 def test_a_member_that_is_slow_to_send_gets_more_time(shop, monkeypatch, logged):
-    monkeypatch.setattr(stream, "SILENCE_SECONDS", 0.05)  # Shorter than the heartbeat interval.
+    monkeypatch.setattr(stream, "SILENCE_SECONDS", 0.05)  # Make the read timeout shorter than the heartbeat interval.
     with shop.archiving():
         eventually(lambda: "nothing for 0.1 s" in str(logged("archiving-interrupted")) and logged("archiving-resumed"))
 

@@ -201,7 +201,7 @@ def test_a_backup_of_transactions_that_a_rollback_lost_is_not_continued(shop, co
     lost = backup_named(shop, shop.back_up())
     if archived:
         catch_up(shop)
-    time.sleep(2)  # exceed the clock skew tolerance
+    time.sleep(2)  # Wait longer than the tolerated clock skew.
     restart(shop.primary, lambda: (shutil.rmtree(data), shutil.move(tmp_path / "snapshot", data)))
     if overtaken:
         overtake(shop, GtidSet.parse(lost.gtid_executed))

@@ -125,7 +125,10 @@ def test_a_pod_that_is_being_replaced_is_awaited_before_a_gap_is_recorded(make_w
 
 
 def with_keyring(mysql, folder):
-    """Return a copy of a MySQL installation with a keyring, which requires a manifest next to the binary."""
+    """Return a copy of a MySQL installation with a keyring enabled.
+
+    A copy is needed because the keyring's manifest file must be in the same folder as `mysqld`.
+    """
     shutil.copy(mysql.command("mysqld")[-1], folder)
     shutil.copytree(mysql.plugin_dir, folder / "plugins")
     (folder / "mysqld.my").write_text(json.dumps({"components": "file://component_keyring_file"}))
@@ -179,7 +182,8 @@ def restart_member(world, rng):
     followed = int(re.findall(r'"member-followed".*?demo-(\d)', world.log())[-1])
     victim = world.members[rng.choice([followed, rng.randrange(3)])]
     survivor = next(member for member in world.members if member is not victim)
-    sql(victim, "SET PERSIST_ONLY super_read_only = ON")  # Otherwise it would accept writes before it rejoins.
+    # Keep the restarted server from accepting writes before it rejoins the group.
+    sql(victim, "SET PERSIST_ONLY super_read_only = ON")
     victim.kill()
     victim.start()
     victim.wait()
@@ -235,7 +239,7 @@ def test_fork_blocks_recovery_to_latest_until_new_history_has_a_backup(make_worl
     assert len(plan().gtids) == 1
     world.kill_step()
     reset_gtids(primary)
-    # Create the account as earlier versions did.
+    # Reduce the account to the privileges that earlier Tiphys versions granted.
     sql(primary, "REVOKE SELECT ON performance_schema.replication_group_member_stats FROM tiphys_binlogs", insert)
     with pytest.raises(Refused, match=r"forked.*set until="):
         plan()

@@ -100,7 +100,7 @@ def fill_from(connection: Any, files: dict[str, bytes], tmp_path: Path) -> None:
                     f"LOAD DATA LOCAL INFILE '{tmp_path}/rows' INTO TABLE {quoted(schema['schema'])}.{quoted(table)}"
                     f" CHARACTER SET utf8mb4 ({', '.join(fields)})" + (" SET " + ", ".join(setting) if setting else ""),
                 )
-                # Loading '' into an ENUM that lacks this value causes a warning, but stores the original value.
+                # Loading '' into an ENUM without that member warns, but stores the original value. Ignore that warning.
                 assert [row for row in query(connection, "SHOW WARNINGS") if "column 'en'" not in row[2]] == []
         for name in sorted(files):
             if name.startswith(base + "@") and name.endswith(".triggers.sql"):
@@ -164,7 +164,7 @@ def test_row_bytes_match_mysql_shell(shop: tuple[Manifest, dict[str, bytes]]) ->
 
 
 def without_header(text: bytes, *left_out: str) -> str:
-    """Return an SQL file without its header, which names the program, and lines that start with `left_out`."""
+    """Return the text of an SQL file without its header and without the lines that start with any of `left_out`."""
     lines = text.decode().splitlines()
     body = lines[lines.index("-- ------------------------------------------------------") :]
     return "\n".join(line for line in body if not line.startswith(left_out)).rstrip()
@@ -327,7 +327,7 @@ def test_rows_much_longer_than_the_statistics_suggest_round_trip(
 ) -> None:
     query(connection, "CREATE SCHEMA wide")
     query(connection, "CREATE TABLE wide.wide (id INT PRIMARY KEY, n INT, b LONGBLOB)")
-    # The statistics of a new table suggest short rows, and the keys are sparse.
+    # Mislead the chunk planner with sparse keys and a new table, whose statistics underestimate the row size.
     for number in range(6):
         query(connection, "INSERT INTO wide.wide VALUES (%s, 1, REPEAT('x', 2500000))", [number])
     query(connection, "INSERT INTO wide.wide VALUES (2000000000, NULL, REPEAT('y', 13000000)), (-2147483648, 1, NULL)")
@@ -344,7 +344,8 @@ def test_row_near_max_allowed_packet_is_dumped(server: Server, bucket: Bucket, c
     limit = query(connection, "SELECT @@max_allowed_packet")[0][0]
     query(connection, "CREATE SCHEMA huge")
     query(connection, "CREATE TABLE huge.huge (id INT PRIMARY KEY, b LONGBLOB, t LONGTEXT)")
-    # Rows of one packet and of several, and one that fills its packets exactly (the field headers take 1+1+4 bytes).
+    # Cover a single-packet row, a multi-packet row, and a row that exactly fills a packet.
+    # The headers of the three fields take 1 + 1 + 4 bytes of the packet.
     exact = (1 << 24) - 1 - 6 - 1
     longest = limit - 100_000
     query(connection, f"INSERT INTO huge.huge VALUES (1, REPEAT('xyz', {longest} DIV 3), NULL)")

@@ -40,7 +40,10 @@ TABLES = ("shop.large", "shop.small")
 
 
 def least_memory() -> int:
-    """Return the minimum memory in MiB for two readers. With it, even small chunks need multipart uploads."""
+    """Return the smallest memory limit, in MiB, that allows two readers.
+
+    At this limit, even small chunks need multipart uploads.
+    """
     for memory in range(1, 1000):
         with suppress(BadParameters):
             if plan_memory(memory, 2).readers == 2:
@@ -113,7 +116,7 @@ def manifest(server: Server, sums: dict[str, int], faulty: tuple[S3Server, Proxy
     """An intact backup, stored under sound/."""
     bucket = bucket_of(faulty[0].environment())
     manifest = backup(server, bucket)
-    # Move it out of backups/, where other tests count the objects.
+    # Move the backup out of `backups/`, because other tests count the objects there.
     for key in bucket.keys(backup_prefix(manifest.name)):
         bucket.put(f"sound/{key.rpartition('/')[2]}", bucket.get(key))
         bucket.delete(key)
@@ -140,7 +143,7 @@ def phases(server: Server) -> list[str]:
 
 @pytest.fixture
 def target(server: Server, manifest: Manifest) -> Server:
-    """The server without the schema shop."""
+    """The server, after the schema `shop` has been dropped."""
     drop(server)
     return server
 
@@ -228,7 +231,7 @@ def test_backup_with_a_persistent_fault_never_looks_complete(
     left = direct.keys("backups/")
     ended = [key for key in left if key.endswith(END)]
     if fault == "manifest response lost and deletion fails":
-        # The manifest was stored and could not be deleted, so all other files must have been kept.
+        # The manifest was stored and could not be deleted, so the backup looks finished and must still be intact.
         assert_intact(direct, ended[0].split("/")[1])
         assert "files-not-removed" in capsys.readouterr().err
     else:
@@ -390,7 +393,8 @@ def test_encrypted_backup_restores_only_with_its_key(
     stored = {each: direct.get(each) for each in direct.keys(folder)}
     for each, content in stored.items():
         assert each.endswith(MANIFEST) == (not content.startswith(b"tiphys\x00\x01")), each
-        if each.endswith(MANIFEST):  # the names of the server's privileges, such as CREATE, are not secret
+        # Exclude the list of privileges from the check. It contains "CREATE", but nothing secret.
+        if each.endswith(MANIFEST):
             document = json.loads(content)
             del document["settings"]["privileges"]
             content = json.dumps(document).encode()
@@ -403,7 +407,7 @@ def test_encrypted_backup_restores_only_with_its_key(
     connection = target.connect()
     assert not query(connection, "SELECT 1 FROM information_schema.schemata WHERE schema_name = 'shop'")
     connection.close()
-    # Corrupt a chunk. The backup's key is now one of the previous keys.
+    # Rotate the encryption key, keeping the backup's key as a previous key, and then corrupt a chunk.
     monkeypatch.setenv("TIPHYS_BACKUP_KEY", new_key())
     monkeypatch.setenv("TIPHYS_BACKUP_KEYS_PREVIOUS", f"{new_key()} {key}")
     chunk = next(each for each in stored if "large@" in each and each.endswith(".zst"))

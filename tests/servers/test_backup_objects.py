@@ -65,14 +65,14 @@ STATEMENTS = (
     "CREATE DEFINER = 'no one'@'no.where' PROCEDURE `p;;'%s`(IN a INT, OUT b TEXT) READS SQL DATA BEGIN"
     " DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; /* ;; DELIMITER // */ SELECT 1; SET b = '\\n;;'; END",
     "SET SESSION sql_mode = 'ANSI_QUOTES,PIPES_AS_CONCAT,NO_BACKSLASH_ESCAPES'",
-    # `delimiter` is also a command of the mysql client.
+    # The parameter is named `delimiter` because that word is also a command of the `mysql` client.
     "CREATE FUNCTION cut(t TEXT, delimiter CHAR(1)) RETURNS TEXT DETERMINISTIC RETURN LEFT(t, INSTR(t, delimiter ))",
     """CREATE FUNCTION ansi() RETURNS TEXT DETERMINISTIC RETURN 'back\\' || 'slash'""",
     "SET SESSION sql_mode = DEFAULT",
     "SET NAMES latin1",
     "CREATE PROCEDURE in_latin1() SELECT 'x'",
     "SET NAMES utf8mb4",
-    # These libraries are used by a routine in a schema that sorts earlier.
+    # The routine that uses these libraries is in a schema that comes earlier in alphabetical order.
     # An apostrophe in JavaScript does not start an SQL string.
     "CREATE LIBRARY gamma.`li``b;;%s` COMMENT 'it''s' LANGUAGE JAVASCRIPT"
     " AS $$ // don't; ;;\n export function f(n) { return `${n--} 😀` } $$",
@@ -88,7 +88,8 @@ STATEMENTS = (
     "CREATE TRIGGER second BEFORE INSERT ON t FOR EACH ROW SET NEW.n = NEW.n * 2",
     "CREATE DEFINER = described TRIGGER first BEFORE INSERT ON t FOR EACH ROW PRECEDES second SET NEW.n = NEW.n + 1",
     "CREATE TRIGGER `t;;'` AFTER UPDATE ON t FOR EACH ROW BEGIN INSERT INTO log (what) VALUES ('u;'); END",
-    # Views that depend on each other across schemas, against alphabetical order. One has a missing definer.
+    # These views depend on each other across schemas, so creating them in alphabetical order would fail.
+    # The definer of `beta.y` does not exist.
     f"CREATE VIEW {A}.z AS SELECT id, v, plus(id, 'x') AS more FROM t",
     f"CREATE DEFINER = 'no one'@'no.where' SQL SECURITY DEFINER VIEW beta.y AS SELECT * FROM {A}.z",
     f"CREATE ALGORITHM = MERGE SQL SECURITY INVOKER VIEW {A}.a AS SELECT id, v FROM {A}.t WHERE id > 0 WITH CASCADED"
@@ -111,7 +112,7 @@ STATEMENTS = (
 
 @pytest.fixture(scope="module")
 def found(server: Server, bucket: Bucket) -> Iterator[tuple[dict[str, Any], dict[str, Any]]]:
-    """All objects before and after a backup and a restore."""
+    """Two snapshots of all database objects, taken before the backup and after the restore."""
     with session(STANDALONE, 3306, ROOT) as connection:
         socket = str(server.folder / "s")
         with mysql.connector.connect(unix_socket=socket, user="root", use_pure=True) as first:

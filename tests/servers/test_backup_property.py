@@ -67,7 +67,7 @@ SETTINGS = settings(
     deadline=None,
     suppress_health_check=list(HealthCheck),
     derandomize=False,
-    # Disable shrinking, because tables are compared only after all are generated. Failures list the differing tables.
+    # Shrinking is useless here, because the tables are compared only after all of them have been generated.
     phases=[Phase.explicit, Phase.generate],
     database=None,
 )
@@ -82,7 +82,10 @@ def connection(server: Server) -> Iterator[Any]:
 
 @pytest.fixture(scope="module")
 def collations(connection: Any) -> tuple[tuple[str, str], ...]:
-    """All (character set, collation) pairs. Character sets with few collations are repeated to even out the weights."""
+    """All (character set, collation) pairs.
+
+    Character sets with few collations are repeated, so that Hypothesis does not draw them too rarely.
+    """
     rows = query(
         connection,
         "SELECT character_set_name, collation_name FROM information_schema.collations"
@@ -151,7 +154,7 @@ def create_tables(connection: Any, schema: str, wanted: list[Table]) -> list[Tab
 
 
 def add_foreign_keys(connection: Any, tables: list[Table]) -> None:
-    """Link tables whose primary keys have the same type in a cycle of foreign keys. Their rows are not checked."""
+    """Add a cycle of foreign keys between tables that have the same primary key type. Existing rows are not checked."""
     alike: dict[str, list[tuple[str, str]]] = {}
     for each in tables:
         for column in each.columns:
@@ -160,7 +163,7 @@ def add_foreign_keys(connection: Any, tables: list[Table]) -> None:
     for found in alike.values():
         for (child, key), (parent, other) in zip(found, [*found[1:], found[0]], strict=True):
             action = ACTIONS[len(child) % len(ACTIONS)]
-            # The server rejects foreign keys on some types.
+            # Some column types cannot have foreign keys, so ignore errors.
             with suppress(mysql.connector.Error):
                 query(connection, f"ALTER TABLE {child} ADD FOREIGN KEY ({key}) REFERENCES {parent} ({other}) {action}")
                 ACCEPTED["FOREIGN"] += 1
@@ -204,7 +207,8 @@ def differing(connection: Any, bucket: Bucket, tables: list[Table], number: int)
     clear(connection)
     schema = SCHEMAS[number % len(SCHEMAS)]
     created = create_tables(connection, schema, tables)
-    # Group Replication requires a key, so keyless tables get an invisible one and only their rows are compared.
+    # The restore adds an invisible primary key to tables without one, because Group Replication requires a key.
+    # For tables that had no primary key, compare only the rows.
     keyless = {str(name) for (name,) in query(connection, KEYLESS, [schema])}
     before = read_tables(connection, created)
     chunk, parallel = [100, 5000, 64_000_000][number % 3], number % 3 + 1
@@ -230,7 +234,7 @@ KEYLESS = (
     " (SELECT 1 FROM information_schema.columns c WHERE c.table_schema = t.table_schema"
     " AND c.table_name = t.table_name AND c.column_key = 'PRI')"
 )
-"""Finds tables without a key. A NOT NULL unique key is shown as PRI unless it has a prefix part."""
+"""Query for tables without a primary key. MySQL also reports a NOT NULL unique key on whole columns as `PRI`."""
 
 REGRESSIONS = {
     "sjis backslash that changes in a UTF-8 round trip": (
@@ -271,7 +275,7 @@ REGRESSIONS = {
         " ('2026-02-31 12:30:01'), ('2026-02-31 12:30:02'), ('2026-02-31 12:30:03'), ('2026-02-31 12:30:04')",
     ),
 }
-"""Tables that did not round-trip in earlier runs of the random test."""
+"""Tables that were not restored correctly in earlier runs of the randomized test."""
 
 
 def table_state(connection: Any, number: int) -> list[Any]:

@@ -140,7 +140,7 @@ def test_leftovers_of_killed_backups_are_removed_after_a_day(bucket: Bucket, age
 
 
 def put_encrypted_leftover(bucket: Bucket, days: float) -> str:
-    """Store the files of an encrypted backup that was killed and has no marker."""
+    """Store the files of an interrupted encrypted backup, without the marker file that identifies its namespace."""
     name = name_of(days)
     cipher = Cipher.new(Keyring(Key(os.urandom(32))), name)
     writer = BackupWriter(bucket, f"backups/{name}/", lambda _: None, cipher)

@@ -70,14 +70,17 @@ def clear(admin: Any) -> None:
 
 
 def round_trip(admin: Any, bucket: Bucket, statements: Iterable[str], settings: Sequence[str] = ()) -> None:
-    """Run statements, back up, restore into the emptied server under other global settings, and compare."""
+    """Run `statements`, take a backup, restore it into the emptied server, and check that nothing has changed.
+
+    `settings` changes global variables before the restore.
+    """
     query(admin, "SET GLOBAL partial_revokes = ON, GLOBAL log_bin_trust_function_creators = ON")
     with session(MEMBER, 3306, ROOT, read_timeout=120) as connection:
         for statement in statements:
             print(f"{statement:.500};")
             query(connection, statement)
     before = read_state(MEMBER, ROOT.user, ROOT.password)
-    # The server keeps grants on dropped tables and columns, but accepts no new ones.
+    # Grants on dropped tables and columns cannot be restored, because GRANT requires the object to exist.
     expected = {key: value for key, value in as_restored(before).items() if key[-1] != "dropped"}
     topology = alone(MEMBER, unique_cluster())
     backup, _ = back_up(topology, ROOT, bucket, "tiphys", Selection(exclude_users=("root", "repl")), parallel=2)
@@ -99,7 +102,7 @@ REGRESSIONS = (
     "CREATE SCHEMA my_shop COLLATE latin1_swedish_ci",
     "USE my_shop",
     "SET sql_mode = ''",
-    # Expressions that warn, or whose result depends on ALLOW_INVALID_DATES.
+    # These expressions either raise warnings or give results that depend on `ALLOW_INVALID_DATES`.
     "CREATE TABLE t (id INT PRIMARY KEY, v CHAR(10), y INT AS (YEAR(v)) STORED, ip BIGINT AS (INET_ATON(v)))",
     "INSERT INTO t (id, v) VALUES (1, '2026-02-31')",
     "CREATE TABLE checked (v CHAR(1) PRIMARY KEY, CHECK (CAST(v AS DECIMAL) >= 0))",

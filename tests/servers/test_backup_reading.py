@@ -81,7 +81,7 @@ KEYS = {
     "many": ("k BIGINT UNSIGNED, l INT", "k, l", "18446744073709551615 - n DIV 3, n MOD 3"),
     "down": ("k VARCHAR(60)", "k DESC", TEXT),
 }
-"""Tables that are split into chunks by key: the columns, the key, and the values of row n."""
+"""Tables that are chunked by key. Each value is (column definitions, key columns, SQL expressions for row `n`)."""
 UNSPLIT = {
     "labels": ("k ENUM('a','b'), l INT", "PRIMARY KEY (k, l)", "1 + n MOD 2, n"),
     "starts": ("k VARCHAR(60)", "PRIMARY KEY (k(10))", f"CONCAT(LPAD(n, 5, '0'), {TEXT})"),
@@ -121,7 +121,7 @@ def test_every_row_is_in_one_chunk(keyed: Manifest, bucket: Bucket, connection: 
         assert len(set(rows)) == count
     if table in KEYS:
         assert len(set(rows)) == count
-        # The statistics give only a rough row size.
+        # Allow a wide range of chunk sizes, because the table statistics give only an approximate row size.
         assert len(chunks) >= min(3, count // 1000 + 1) and max(map(len, chunks)) < ROWS / 2
         first = "k" if len(chunks) == 1 else KEYS[table][1].split(",")[0].split()[0]
         assert first == "k"
@@ -175,7 +175,10 @@ class PausingBucket(Bucket):
 
 
 def start_paused_backup(bucket: Bucket) -> tuple[PausingBucket, threading.Thread, list[Any]]:
-    """Start a backup and return when it is paused. Its manifest or error is later appended to the list."""
+    """Start a backup in a thread and wait until it pauses.
+
+    When the backup ends, its manifest or its error is appended to the returned list.
+    """
     pausing, result = PausingBucket(bucket), list[Any]()
 
     def run() -> None:
@@ -325,7 +328,8 @@ def test_peak_memory_stays_within_the_limit_with_large_rows(
 
 def test_server_crash_leaves_no_backup(slow: Any, server: Server, bucket: Bucket) -> None:
     before = set(bucket.keys("backups/"))
-    query(slow, "FLUSH LOGS")  # The server is not crash-safe, and later tests need its data.
+    # Flush before the kill, because the test server is not crash-safe and later tests need its data.
+    query(slow, "FLUSH LOGS")
     pausing, thread, result = start_paused_backup(bucket)
     server.kill()
     pausing.resume.set()
@@ -391,7 +395,7 @@ def test_restrictive_global_settings_do_not_truncate_the_backup(
 
 
 def test_restore_finds_existing_objects_despite_restrictive_global_settings(server: Server, connection: Any) -> None:
-    """A restore could overwrite an object that a server limit hides from it."""
+    """If limits such as `sql_select_limit` hid an existing object, the restore could overwrite it."""
     query(connection, "CREATE SCHEMA zzz")
     query(connection, "CREATE TABLE zzz.here (k INT PRIMARY KEY)")
     query(connection, "SET GLOBAL sql_select_limit = 2")

@@ -62,7 +62,7 @@ def cluster(name: str, annotations: dict[str, str] | None = None, **labels: str)
 
 @pytest.fixture
 def kube(kube: Kube) -> Kube:
-    """The module's client, with only the templates and the schedule's own run in its namespace."""
+    """A client for a namespace that contains only the templates and one run of the schedule."""
     for resource in ("innodbclusters", "workflows", "workflowtemplates"):
         for item in kube.all(resource):
             kube.delete(resource, item["metadata"]["name"], grace_seconds=0)
@@ -310,7 +310,7 @@ def test_scheduled_backup_waits_for_the_run_that_holds_the_cluster_mutex(holder:
         play(new_workflow(built("prune-backups"), cluster("shop"), day)) for day in ("20261120", "20261121")
     )
     assert (first.phase, second.phase) == ("Running", "Pending")
-    # A verification uses only its own scratch cluster, and runs for other clusters are not blocked.
+    # Neither a verification, which uses its own scratch cluster, nor a run for another cluster has to wait.
     assert play(new_workflow(built("verify-backup"), cluster("shop"), "20261120")).phase == "Running"
     assert play(new_workflow(built("backup"), cluster("bank"), "20261120")).phase == "Running"
 
@@ -325,12 +325,13 @@ def test_every_template_that_changes_a_cluster_holds_its_lock(templates: list[di
         "prune-backups": "prune-backups-{{workflow.parameters.cluster}}",
         "start-game-days": "start-game-days",
         "dispatch-alerts": "dispatch-alerts",
-        "recover-table": "recover-{{workflow.parameters.cluster}}",  # It takes the cluster lock only for its swap.
+        # recover-table takes the cluster lock only while it swaps the tables.
+        "recover-table": "recover-{{workflow.parameters.cluster}}",
     }
     for manifest in templates:
         name = manifest["metadata"]["name"]
         if name not in free:
-            # set-topology can wait for a lifetime to expire, so only its container steps hold the mutex.
+            # set-topology locks per container step, so that it does not hold the mutex while it waits for `lifetime`.
             steps = [t for t in manifest["spec"]["templates"] if "container" in t and t["name"] != "tiphys-notify"]
             holders = steps if name == "set-topology" else [manifest["spec"]]
             for holder in holders:

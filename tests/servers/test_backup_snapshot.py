@@ -47,7 +47,7 @@ def writers(shop: None) -> Iterator[None]:
             while not stop.is_set():
                 began = time.monotonic()
                 query(own, f"UPDATE shop.counters SET n = n + 1 WHERE id = {row}")
-                # A snapshot needs a pause in writes of several round trips, which take longer on a busy machine.
+                # Pause for several round trips between writes, so that a snapshot can be taken even on a busy machine.
                 stop.wait(max(0.005, 8 * (time.monotonic() - began)))
 
     threads = [threading.Thread(target=write, args=(row,)) for row in range(WRITERS)]
@@ -85,7 +85,7 @@ def test_readers_keep_their_snapshot_if_the_server_default_is_read_committed(con
 
 
 def test_snapshot_during_a_long_query_does_not_block_clients(connection: Any, shop: None) -> None:
-    """FLUSH TABLES would block every new statement on the table until the query ends."""
+    """The snapshot must avoid FLUSH TABLES, which would block new statements on the table until the query ends."""
     with session(STANDALONE, 3306, ROOT, read_timeout=120) as report:
         number = query(report, "SELECT CONNECTION_ID()")[0][0]
         running = threading.Thread(target=lambda: query(report, "SELECT SLEEP(100) FROM shop.counters WHERE id = 1"))

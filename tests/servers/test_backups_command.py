@@ -25,7 +25,7 @@ NOW = datetime.now(UTC)
 
 @pytest.fixture(scope="module")
 def s3(kube: Kube, faulty: tuple[Server, Proxy]) -> Server:
-    """An S3 server with backups, and its Secret and a cluster in the API server."""
+    """An S3 server that contains backups. Also creates the S3 Secret and an InnoDBCluster in the API server."""
     server = faulty[0]
     kube.create("secrets", secret(server))
     shop = new_cluster("shop", ClusterRequest(3, 2))

@@ -23,7 +23,7 @@ from steps.mysql.gtid import GtidSet
 
 
 def check_history(seed, source, copy, bucket):
-    """Return the kind of random workload and the verdict of its recovery."""
+    """Recover a random history and compare it with the oracle. Return a label for the case and the verdict."""
     random = Random(seed)
     as_new(source)
     cluster = Archived([source], bucket)
@@ -40,7 +40,7 @@ def check_history(seed, source, copy, bucket):
     empty(copy)
     with session(copy.address, 3306, ROOT, read_timeout=200) as connection:
         for statement in (sql for entry in history.committed if entry not in skipped for sql in entry.statements):
-            with suppress(mysql.connector.Error):  # the statement may depend on a skipped statement
+            with suppress(mysql.connector.Error):  # A statement can fail if it depends on one that was skipped.
                 query(connection, statement)
     oracle = read_state(copy.address, ROOT.user, ROOT.password)
 
@@ -68,7 +68,10 @@ def check_history(seed, source, copy, bucket):
 
 
 def parents_of_excluded(oracle, wanted):
-    """Return the parents of excluded tables. The oracle keeps the child rows, so it may reject changes to them."""
+    """Return the tables that excluded tables reference through foreign keys.
+
+    The oracle still has the excluded child rows, so it may reject changes to these parent tables.
+    """
     return {
         (key["unique_constraint_schema"], key["referenced_table_name"])
         for (kind, *name), key in oracle.items()
@@ -84,7 +87,7 @@ def comparable(state, wanted, named):
             relevant = not any((part,) in named for part in name[::2] if kind == "role_edges" or part == name[0])
         elif kind == "schemata":
             relevant = wanted.schema(name[0])
-        else:  # a view has no columns while its table is excluded
+        else:  # Ignore the columns of views, because a view on an excluded table has none.
             of_view = kind == "columns" and ("views", *name[:2]) in state
             relevant = wanted.table(*name[:2]) and tuple(name[:2]) not in named and not of_view
         if relevant:
@@ -93,7 +96,10 @@ def comparable(state, wanted, named):
 
 
 DEPEND_ON_OTHERS = ("unique_constraint_name", "table_comment", "is_updatable", "checksum")
-"""Attributes that change if a referenced table is missing, and the checksum, which depends on the row format."""
+"""Attributes that are not compared.
+
+The checksum depends on the row format, and the rest change if a referenced table is missing.
+"""
 
 
 @pytest.mark.parametrize("seed", range(4))

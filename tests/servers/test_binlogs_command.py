@@ -1,4 +1,4 @@
-"""Tests of `tiphys binlogs` on real binary logs. No InnoDBCluster exists, as if the cluster had been deleted."""
+"""Tests of `tiphys binlogs` on real binary logs. There is no InnoDBCluster, as if it had been deleted."""
 
 import base64
 import json
@@ -137,7 +137,8 @@ def test_large_rows_are_counted_in_bounded_memory(shop):
     shop.commit("INSERT INTO shop.orders VALUES (1, REPEAT(RANDOM_BYTES(1000), 15000)), (2, 'x')")
     shop.commit("UPDATE shop.orders SET id = id + 2")
     shop.commit("SET binlog_transaction_compression = ON", "UPDATE shop.orders SET id = id + 2")
-    noise = ", ".join(f"({number}, HEX(RANDOM_BYTES(1024)))" for number in range(10, 3010))  # spans several zstd chunks
+    # These rows are large enough to span several zstd chunks.
+    noise = ", ".join(f"({number}, HEX(RANDOM_BYTES(1024)))" for number in range(10, 3010))
     shop.commit("SET binlog_transaction_compression = ON", f"INSERT INTO shop.orders VALUES {noise}")
     shop.catch_up()
 

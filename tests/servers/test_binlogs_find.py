@@ -141,7 +141,8 @@ def test_names_are_those_at_the_time_of_each_transaction(shop, kube, monkeypatch
         found = shown(shop, gtid)
         row = found["rows"][0]["after"]
         assert (f"{' '.join(row)}={row.get('s')}", found["tables"][0]["namesFrom"]) == (columns, f"backup {backup}")
-    assert shown(shop, early)["rows"][0]["after"] == {"id": 1, "note": "0x61"}  # From the later backup.
+    # The column names come from the later backup.
+    assert shown(shop, early)["rows"][0]["after"] == {"id": 1, "note": "0x61"}
     kube.delete("secrets", "tiphys-backup-key")
 
 

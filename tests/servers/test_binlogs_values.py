@@ -39,7 +39,10 @@ def float32(text):
 
 
 def comparison(column):
-    """Return an SQL expression for a column, and a check of a decoded value against its text and the stored bytes."""
+    """Return an SQL expression that selects a column, and a function that checks a decoded value of that column.
+
+    The function takes the decoded value, the text that the server returned, and the stored bytes.
+    """
     name, kind = quoted(column.name), column.kind.sql.split("(")[0].split()[0]
     if kind in ("GEOMETRY", *SHAPES):
         return f"HEX({name})", None
@@ -62,7 +65,7 @@ def comparison(column):
 
 
 def as_text(expression):
-    """Convert a value to text, except for a DOUBLE, which CONVERT would truncate to 22 characters."""
+    """Convert an SQL expression to text. A DOUBLE is left as is, because CONVERT would cut it to 22 characters."""
     return expression if expression.endswith("AS DOUBLE)") else f"CONVERT({expression} USING utf8mb4)"
 
 
@@ -102,14 +105,15 @@ def test_random_rows_are_decoded_as_the_server_returns_them(shop, examples):
             try:
                 query(connection, each.create)
                 query(connection, each.insert)
-                for _ in each.rows[:3]:  # Deleting one row at a time shows which row the server has logged.
+                # Delete one row at a time, so that each logged transaction can be matched to its row.
+                for _ in each.rows[:3]:
                     rows, before = query(connection, select), shop.executed()
                     query(connection, f"DELETE FROM {quoted(each.name)} LIMIT 1")
                     for row in query(connection, select):
                         rows.remove(row)
                     cases += [(each, next(iter(shop.executed() - before)), row) for row in rows]
             except mysql.connector.Error:
-                pass  # The server rejects some random tables, and MySQL 8.4 has no VECTOR.
+                pass  # Skip random tables that the server rejects, such as VECTOR tables on MySQL 8.4.
             finally:
                 query(connection, "SET GLOBAL binlog_row_metadata = DEFAULT")
             query(connection, f"DROP TABLE IF EXISTS {quoted(tables[0].name)}")
@@ -142,6 +146,7 @@ def test_every_character_of_one_or_two_bytes_is_converted_as_by_the_server_or_no
         for stored, theirs in sql(server, f"{numbers} SELECT HEX(s), {converted} FROM ({strings}) t"):
             ours = decode_text(bytes.fromhex(stored), collation)
             text = theirs and bytes.fromhex(theirs).decode(errors="replace")
-            if ours is not None and text and "?" not in text and ours != text:  # "?" means that the server has none.
+            # The server returns "?" for bytes that it cannot convert to Unicode.
+            if ours is not None and text and "?" not in text and ours != text:
                 wrong.setdefault(charset, set()).update(set(ours) - set(text))
     assert not wrong, ascii({charset: "".join(sorted(chars))[:150] for charset, chars in wrong.items()})

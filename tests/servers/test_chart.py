@@ -44,7 +44,7 @@ commonLabels: {{cost-center: 4711, billable: true}}
 tolerations: [{json.dumps(TOLERATION)}]
 serviceAccount: {{annotations: {{eks.amazonaws.com/role-arn: "arn:aws:iam::1:role/a"}}}}
 """
-"""Values as people type them, with unquoted numbers and booleans."""
+"""Chart values as a user would write them, with unquoted numbers and booleans."""
 
 
 @pytest.fixture(scope="module")
@@ -211,7 +211,7 @@ def test_common_labels_and_tolerations_reach_every_pod(custom: Objects) -> None:
         spec = item["spec"]
         pod = spec.get("template") or spec.get("jetstream") or spec
         assert labels <= pod["podMetadata" if pod is spec else "metadata"]["labels"].items()
-        # A step's own tolerations would replace those of its workflow.
+        # Tolerations must be set in only one place, because those of a step would replace those of its workflow.
         assert values_at(spec, "tolerations") == [pod["tolerations"]] == [[TOLERATION]]
 
 

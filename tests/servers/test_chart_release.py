@@ -54,7 +54,7 @@ def test_upgrade_and_rollback_keep_the_kill_switch_and_the_journals(helm: Helm, 
     def lost() -> list[str]:
         return [name for name, entries in changes.items() if not entries.items() <= data(name).items()]
 
-    # The new label makes Helm write all three ConfigMaps.
+    # Add a label, so that the upgrade has to update all three ConfigMaps.
     changed = {"events": {"enabled": True}, "settings": {"max-concurrent-runs": 8}, "commonLabels": {"team": "a"}}
     run("upgrade", "tiphys", CHART, "--disable-openapi-validation", **changed)
     assert data("tiphys-settings")["max-concurrent-runs"] == "8"
@@ -65,7 +65,7 @@ def test_upgrade_and_rollback_keep_the_kill_switch_and_the_journals(helm: Helm, 
     assert data("tiphys-settings")["max-concurrent-runs"] == "4"
     assert lost() == []
 
-    # The local API server does not accept the protobuf request with which Helm deletes its history.
+    # Keep the release history, because Helm deletes it with a protobuf request that the local API server rejects.
     run("uninstall", "tiphys", "--keep-history")
     assert versions("workflowtemplates") == versions("cronworkflows") == []
     assert "deletionTimestamp" not in call(own_api, "GET", CORE)["metadata"]

@@ -1,6 +1,7 @@
-"""check-cluster finds each injected fault, and nothing on a healthy cluster, with a real group and API server.
+"""Tests that check-cluster finds each injected fault in a real group, and finds nothing in a healthy one.
 
-Each fault is evaluated again with its check removed and must then be missed, which shows that this check found it.
+Each fault is evaluated a second time with its check disabled. It must then go undetected, which proves that no other
+check found it.
 """
 
 from __future__ import annotations
@@ -215,7 +216,7 @@ def sign(folder: Path, days: int) -> None:
 
 @contextmanager
 def many_connections(world: World) -> Iterator[None]:
-    # The margin to the critical level allows for connections of an earlier check that are still closing.
+    # Stay below the critical level with a margin, because connections from an earlier check may still be closing.
     opened = [world.servers["demo-1"].connect() for _ in range(33)]
     world.sql("demo-1", "SET GLOBAL max_connections = 40")
     yield

@@ -1,4 +1,4 @@
-"""The hourly check's values for the metrics, and the age limit of backups, against an API server."""
+"""Tests of the hourly check's metric values and of the backup age limit, against an API server."""
 
 import json
 import uuid

@@ -110,7 +110,7 @@ async def test_informer_resumes_after_a_server_crash(tmp_path: Path) -> None:
             await eventually_async(lambda: len(informer.objects) == 2)
             own.stop(signal.SIGKILL)
             restarting = asyncio.create_task(asyncio.to_thread(own.start))
-            # The informer may have no watch yet during the next calls, which wait for the server themselves.
+            # The informer may not have reopened its watch yet when the following changes are made.
             await restarting
             await kube.patch("configmaps", "a", {"data": {"v": "2"}}, NAMESPACE)
             await kube.delete("configmaps", "b", NAMESPACE)
@@ -140,7 +140,8 @@ async def test_request_waits_while_the_server_restarts(tmp_path: Path) -> None:
             own.stop(signal.SIGKILL)
             request = asyncio.create_task(kube.get("configmaps", "a", NAMESPACE))
             await asyncio.to_thread(own.start)
-            with suppress(Unreachable):  # The pooled connection may fail once.
+            # The first request may fail, because it can reuse a pooled connection to the killed server.
+            with suppress(Unreachable):
                 assert (await request)["metadata"]["name"] == "a"
             assert (await kube.get("configmaps", "a", NAMESPACE))["metadata"]["name"] == "a"
     finally:
@@ -167,7 +168,7 @@ async def test_key_is_handled_by_one_worker_at_a_time_and_retried_on_failure() -
     for _ in range(10):
         queue.add(("ns", "a"))
     await asyncio.sleep(0.005)
-    queue.add(("ns", "a"))  # A key that is added while it is being handled is handled once more.
+    queue.add(("ns", "a"))  # Adding a key while its handler is running makes the handler run once more.
     await eventually_async(lambda: len(calls) >= 3)
     await asyncio.sleep(0.1)
     assert peak == 1 and len(calls) <= 4

@@ -58,7 +58,7 @@ async def kube(platform: Cluster) -> AsyncIterator[Kube]:
         for resource in resources:
             for item in await client.list(resource, "tiphys"):
                 grace = 0 if resource == "pods" else None
-                with suppress(NotFound):  # The controllers also delete objects.
+                with suppress(NotFound):  # A controller may have deleted the object already.
                     await client.delete(resource, item["metadata"]["name"], "tiphys", grace=grace)
         for node in await client.list("nodes"):
             await client.patch("nodes", node["metadata"]["name"], {"spec": {"unschedulable": None}})

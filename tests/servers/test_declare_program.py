@@ -60,7 +60,7 @@ def run(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 def invoke(folder: Path, *arguments: str) -> Result:
-    """Like `run`, but in this process."""
+    """Run the step like `run` does, but without starting a subprocess."""
     (folder / "greet.py").write_text(STEP)
     (folder / "text.txt").write_text("ahoy ")
     greet = runpy.run_path(str(folder / "greet.py"))["greet"]

@@ -50,7 +50,7 @@ class FakeKube:
         ) as process:
             assert process.stdin and process.stdout and process.stderr
             process.stdin.write(stdin)
-            process.stdin.flush()  # stdin stays open, as it does over a WebSocket
+            process.stdin.flush()  # Leave stdin open, as an exec over a WebSocket does.
             code = process.wait(timeout)
             return ExecResult(code, process.stdout.read(), process.stderr.read())
 
@@ -99,7 +99,7 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
             last, "DO SLEEP(1)", f"UPDATE {SCHEMA}.instances SET attributes='{{}}'", "INSERT INTO kept.t VALUES (2)"
         )
         run_sql(last, "STOP GROUP_REPLICATION")
-        # Leftovers of a run that was killed while it copied transactions.
+        # Create the channel and the account that a run leaves behind if it is killed while copying transactions.
         channel = "FOR CHANNEL 'tiphys_old_volumes'"
         run_sql(last, f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='{HOST}.1', SOURCE_AUTO_POSITION=1 {channel}")
         run_sql(last, "SET sql_log_bin=0", "SET GLOBAL super_read_only=OFF", "CREATE USER tiphys_old_volumes@'%'")
@@ -125,7 +125,7 @@ def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Ser
         assert run_sql(server, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%'") == []
     first, last = (run_sql(server, "SELECT @@gtid_executed")[0][0] for server in servers)
     assert run_sql(servers[0], f"SELECT GTID_SUBTRACT('{last}', '{first}')") == [("",)]
-    # A server with a new volume replays the binary logs, so they must contain the removal of the old metadata.
+    # Dropping the old metadata must be logged, because a server with a new volume replays the binary logs.
     assert run_sql(servers[0], f"SELECT GTID_SUBTRACT('{first}', '{last}') <> ''") == [(1,)]
     assert not any(OPERATOR.password in argument or ROOT.password in argument for argument in kube.arguments)
 

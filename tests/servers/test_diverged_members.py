@@ -48,7 +48,7 @@ def shop(group):
     yield
     sql(group[0], "DROP SCHEMA shop", "DROP SCHEMA IF EXISTS tiphys")
     catch_up(group)
-    for server in group:  # hide this test's divergence from later tests
+    for server in group:  # Purge the binary logs, so that later tests do not see this test's divergence.
         purge(server)
 
 

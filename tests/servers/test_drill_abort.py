@@ -1,4 +1,4 @@
-"""Each reason for aborting a drill stops the fault. The group is real, and only the API server is fake."""
+"""Tests that every abort condition stops a drill's fault. The group is real, and only the API server is fake."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from steps.mysql.connection import close, query
 from steps.mysql.topology import Topology, majority_topology, read_views
 from steps.termination import stop_on_sigterm
 
-# The driver leaves the sockets of broken connections to the garbage collector.
+# The driver does not close the socket of a lost connection, which causes a warning during garbage collection.
 pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 HOST = own_subnet(74)
 
@@ -114,7 +114,7 @@ def group(tmp_path_factory: pytest.TempPathFactory) -> Iterator[FakeKube]:
 @pytest.fixture
 def fake_kube(group: FakeKube, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeKube]:
     """The group with all members ONLINE. Frozen servers are resumed after the test, even if it fails."""
-    # Writes take longer to become steady on a loaded machine.
+    # Raise the limit, because write latency takes longer to stabilize on a loaded machine.
     monkeypatch.setattr(run, "STEADY_LIMIT_SECONDS", 300.0)
     group.objects["configmaps", SETTINGS]["data"]["drills"], group.gone = "on", False
     eventually(lambda: group.topology().is_whole, "all members to be ONLINE", interval=0.2)
@@ -136,7 +136,10 @@ def drill(
     stop: Callable[[], str] = lambda: "",
     **limits: float,
 ) -> tuple[Measurement, Server]:
-    """Run a long freeze drill, and call `then` once the primary is frozen. Return the measurement and that server."""
+    """Run a long freeze drill, and call `then` once the primary is frozen.
+
+    Return the measurement and the server that was frozen.
+    """
     # These limits are never reached unless a test overrides them.
     high_limits = {
         "abort_no_quorum_seconds": 500.0,

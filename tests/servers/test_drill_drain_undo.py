@@ -213,7 +213,7 @@ def test_volume_bound_to_the_node_is_reported_as_unmovable(kube: Kube) -> None:
 
 
 def test_interrupted_drain_stops_evicting_and_uncordons(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A disruption budget blocks the eviction, and the interrupt ends the drain before its timeout."""
+    """The interrupt arrives while a disruption budget blocks the eviction, well before the drain would time out."""
     monkeypatch.setattr("steps.node_drain_drill.fault.reason_to_keep", lambda *shop_labels: "")
     ready = [{"type": "Ready", "status": "True"}]
     kube.patch("pods", "demo-0", {"status": {"phase": "Running", "conditions": ready}}, subresource="status")
@@ -236,7 +236,7 @@ def test_interrupted_drain_stops_evicting_and_uncordons(kube: Kube, monkeypatch:
 
 
 def test_no_eviction_while_a_member_is_missing_from_the_group(kube: Kube) -> None:
-    """A killed member's pod becomes Ready before it rejoins, so the budget alone would allow the next eviction."""
+    """The disruption budget is not enough, because a killed member's pod becomes Ready before the member rejoins."""
     kube.delete("poddisruptionbudgets", "demo-pdb")
     cluster = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": "demo"}}
     kube.create("innodbclusters", {**cluster, "spec": {"secretName": "none", "instances": 3}})
@@ -256,7 +256,7 @@ def test_undo_uncordons_only_the_nodes_of_its_workflow(kube: Kube) -> None:
 
 
 def test_reap_uncordons_the_nodes_of_deleted_workflows(kube: Kube) -> None:
-    """No cluster has a lock for these drills. The node of a running drill stays cordoned."""
+    """Reap finds these cordons even without a cluster lock. The node of a running drill stays cordoned."""
     workflow = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": "alive"}, "spec": {}}
     kube.create("workflows", workflow)
     kube.patch("nodes", "node-2", {"spec": {"unschedulable": True}})
@@ -294,7 +294,10 @@ cordon(kube, "node-1", Cordon("run-1", "tiphys", "t"))
 undo.undo(kube, kube.cluster("demo"), noted)
 """
 WRITES = 6
-"""The journal entry, the lock and the cordon are each written and then removed. The entry is removed last."""
+"""Number of API writes in a drill: creating and removing the journal entry, the lock and the cordon.
+
+The journal entry is removed last.
+"""
 
 
 @pytest.mark.parametrize("when", ["before", "after"])

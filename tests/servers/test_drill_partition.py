@@ -32,7 +32,7 @@ FAULT = Partition()
 
 @pytest.fixture(autouse=True)
 def cluster(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    # The kernel completes a loopback connection immediately, even on a loaded machine.
+    # A short timeout is safe, because loopback connections complete immediately even on a loaded machine.
     monkeypatch.setattr(partition, "CONNECT_TIMEOUT", 0.2)
     make_book(kube)
     spec = {"secretName": "gone", "instances": 3}
@@ -187,7 +187,7 @@ def test_partition_is_refused_without_enforcement_label_or_permission(kube: Kube
 
 
 def test_partition_is_refused_if_another_policy_allows_traffic(kube: Kube, target: Target) -> None:
-    """Policies are additive, so the primary would be only partly isolated."""
+    """NetworkPolicies are additive, so an existing allow rule would leave the primary only partly isolated."""
     kube.label("pods", "demo-0", {"app": "db"})
     allow_all: list[Object] = [{}]
     for name, app, rules in (("deny", "db", []), ("others", "web", allow_all), ("lets-in", "db", allow_all)):

@@ -25,7 +25,7 @@ FAULT = "of-this-test"
 
 
 class CallbackFault(Fault):
-    """A fault whose undo calls a test's callback."""
+    """A fault that calls a test-supplied callback when it is undone."""
 
     name = FAULT
 

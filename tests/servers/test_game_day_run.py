@@ -40,7 +40,7 @@ def running_game_day(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run, "PAUSE_SECONDS", 0.05)
     monkeypatch.setattr(stop_drills, "PAUSE_SECONDS", 0.05)
     for item in kube.all("workflows"):
-        with suppress(NotFound):  # Owned workflows are deleted with their owner.
+        with suppress(NotFound):  # The workflow may already have been deleted along with its owner.
             kube.delete("workflows", item["metadata"]["name"])
     if kube.find("configmaps", "tiphys-settings"):
         kube.delete("configmaps", "tiphys-settings")
@@ -54,7 +54,10 @@ def workflow(name: str) -> Object:
 
 
 class Argo(threading.Thread):
-    """Ends each drill's workflow on the second poll or when it is stopped, and uploads its report."""
+    """A fake workflow controller that finishes each drill and uploads its report.
+
+    A drill finishes on the second poll, or as soon as it is stopped.
+    """
 
     def __init__(self, kube: Kube, bucket: Bucket, verdicts: dict[str, str], hold: set[str] | None = None) -> None:
         super().__init__(daemon=True)
@@ -317,7 +320,7 @@ def test_no_drill_starts_after_the_game_day_has_ended(
 
 
 def test_pending_drill_is_terminated_and_running_drill_is_stopped(kube: Kube) -> None:
-    """Argo ignores Stop until a workflow holds its lock, and Terminate would skip a running drill's undo."""
+    """Argo ignores Stop while a workflow waits for its lock, but Terminate would skip the undo of a running drill."""
     day_state = state.State("gd", "tiphys", "demo", state.now(), plan.read("switchover, crash, switchover"))
     names = [
         drill_runs.start(kube, drill_runs.manifest(day_state, "uid", number, entry))["metadata"]["name"]
@@ -353,7 +356,7 @@ def test_drill_is_not_approved_without_game_day_approval(kube: Kube, bucket: Buc
 def test_exit_handler_stops_and_reports_a_killed_game_day(
     kube: Kube, bucket: Bucket, argo: Callable[..., Argo], tmp_path: Path
 ) -> None:
-    """The test repeats the exit handler's calls after Stop has ended the step."""
+    """Make the same calls that the exit handler makes after Stop has ended the step."""
     day_state = state.State("gd", "tiphys", "demo", state.now(), plan.read("switchover, crash"))
     day_state.looks[0] = state.SteadyCheck(state.now(), True, 0.1, "3/3 ONLINE")
     created = drill_runs.start(kube, drill_runs.manifest(day_state, "uid", 1, day_state.entries[0]))

@@ -1,4 +1,4 @@
-"""Tests of /alertmanager and the watch on the local gateway, with the real Alertmanager."""
+"""Tests of the local gateway's `/alertmanager` endpoint and resource watch, with a real Alertmanager."""
 
 from __future__ import annotations
 

@@ -113,7 +113,7 @@ def test_each_event_fires_once_across_repeated_sigkills(platform: Settings) -> N
             wait_until(lambda least=rounds: len(times(home)) > least)  # type: ignore[misc]
     with gateway(platform):
         before = len(times(home))
-        # Wait for two more events, so that events missed during the gateway restart are included.
+        # Wait for two more events. By then, the events that were missed during the restart have been caught up.
         wait_until(lambda: len(times(home)) >= before + 2)
     found = times(home)
     assert gaps(found) == {timedelta(seconds=1)}, found
@@ -141,7 +141,7 @@ def test_api_server_outage_loses_no_event(tmp_path: Path) -> None:
         create(settings.home, {"sensors": [by_the_second()]})
         with gateway(settings):
             wait_until(lambda: times(settings.home))
-    # The first gateway left its last event time on disk. The second starts before the API server does.
+    # The first gateway saved its last event time on disk. Start a second gateway before the API server is up.
     with gateway(settings), server:
         before = len(times(settings.home))
         wait_until(lambda: len(times(settings.home)) > before + 2)
@@ -155,7 +155,7 @@ def test_events_in_the_same_minute_create_one_run(platform: Settings) -> None:
     log = home / "gateway.log"
     with gateway(platform):
         wait_until(lambda: len(re.findall(r'"workflow-accepted".*do-often', log.read_text())) > 2)
-        # At the start of a minute, a run may be accepted but not created yet.
+        # Wait for the workflows, because an event at the start of a minute may be accepted but have no run yet.
         name = r'"workflow": "(do-often-\d{8}-\d{4})"'
         wait_until(lambda: workflows(home).keys() == set(re.findall(name, log.read_text())))
     manifest = workflows(home)
@@ -173,7 +173,8 @@ def test_catchup_reads_a_config_map_written_by_argo_events(platform: Settings) -
     create(home, {"eventsources": [source(often={"interval": "24h", "persistence": persistence})]})
     create(home, {"sensors": [by_the_second()]})
     with gateway(platform):
-        # maxDuration allows the last ten of the thirty days. The tenth event is on the boundary and may be skipped.
+        # `maxDuration` limits the catch-up to the last 10 of the 30 missed days.
+        # Expect only nine events, because the oldest is exactly at the limit and may be skipped.
         wait_until(lambda: len(times(home)) >= 9)
         wait_until(lambda: json.loads(saved_state(home, "m")["calendar.often"])["eventTime"] != long_ago)
         assert gaps(times(home)) == {timedelta(days=1)}

@@ -67,7 +67,7 @@ def test_rate_limit_queues_events_and_rejected_event_becomes_a_dead_letter(own_a
         assert (read(letter).template, read(letter).workflow) == ("test-named", "test-named-k")
         assert read(letter).parameters == BODY and read(letter).origin == "webhook"
         assert (read(letter).arguments or {})["fault"] == "crash"
-        # The name is released, so the same request is accepted again and produces a second dead letter.
+        # The workflow name is free again, so the same request is accepted and produces a second dead letter.
         eventually(lambda: "Not A Name" not in accepted(home))
         again = call(port, "/test-named", BODY, key="k")
         assert (again.status, again.json["duplicate"]) == (200, False)

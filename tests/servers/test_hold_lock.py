@@ -23,7 +23,7 @@ def cluster(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def stored(kube: Kube) -> ClusterLock | None:
-    """Return the lock in the annotation, after checking that the journal agrees."""
+    """Return the lock from the cluster's annotation, after checking that the journal contains the same lock."""
     lock = cluster_lock.read(kube.cluster("demo"))
     assert [entry.lock for entry in journal.entries(kube)] == ([lock] if lock else [])
     return lock

@@ -1,4 +1,4 @@
-"""Tests of incident-report's collection, under its own roles and with sources that fail or hang."""
+"""Tests of how incident-report collects data, with its own RBAC roles and with sources that fail or hang."""
 
 from __future__ import annotations
 

@@ -97,7 +97,7 @@ def test_controller_is_checked_for_readiness_version_and_namespace(kube: Kube) -
     )
     level, text = check("workflow-controller:v4.1.2", 1, "--namespaced", "--managed-namespace", "elsewhere")
     assert level == "error" and "elsewhere" in text
-    # A Sensor's Deployment uses the same image as the Argo Events controller.
+    # A Sensor's Deployment must not be mistaken for the Argo Events controller, which uses the same image.
     put(kube, deployment("sensor", "quay.io/argoproj/argo-events:v1.9.11", 1, {"sensor-name": "runbooks"}))
     assert "no controller found" in check_controller(kube, upstream.EVENTS).text
 

@@ -31,7 +31,7 @@ def set_status(kube, item, status):
 
 
 class Kubelet(polling.Clock):
-    """A fake clock that applies the next container status to the pods on each sleep, or raises it if it is an error."""
+    """A fake clock. Each sleep applies the next of `statuses` to the pods, or raises it if it is an exception."""
 
     def __init__(self, kube: Kube, *statuses):
         self.kube = kube

@@ -29,7 +29,7 @@ def test_full_manifests_are_built_as_kubectl_builds_them() -> None:
     assert_same_as_kubectl(MANIFESTS / "overlays" / "single-node")
 
 
-# The ingress overlays and webhook-tls include production, which includes the network policies.
+# The ingress and TLS overlays include `production` and its network policies, so those are tested here too.
 @needs_kubectl
 @pytest.mark.parametrize("name", ["ingress-nginx", "ingress-alb", "webhook-tls", "github"])
 def test_overlay_is_built_as_kubectl_builds_it(manifests: Path, name: str) -> None:

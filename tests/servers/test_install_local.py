@@ -23,7 +23,7 @@ CONTROL = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "mine"}
 
 @pytest.fixture(scope="module")
 def settings(api: ApiServer) -> Settings:
-    # The CLI treats a kubeconfig with any other name as that of a Kubernetes cluster.
+    # Copy the kubeconfig to another file name, so that the CLI treats the API server as a regular Kubernetes cluster.
     (api.home / "cluster.json").write_text(api.settings.kubeconfig.read_text())
     return api.settings
 
@@ -35,7 +35,7 @@ def few_workflows(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def small_pack(few_workflows: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Install only a few of the workflows, which is several times as fast."""
+    """Limit the install to a few workflows, which makes it several times faster."""
     monkeypatch.setattr(pack, "folder", lambda: few_workflows)
 
 
@@ -235,7 +235,7 @@ def test_bus_with_changed_volumes_is_replaced_after_a_warning(kube: Kube) -> Non
     run_bus(kube)
     assert "No change" in install() and uids() == after
 
-    # An older install could leave a bus whose spec does not match its StatefulSet.
+    # After an install by an older version, the EventBus spec may not match its StatefulSet.
     live = kube.find(stateful)
     assert live is not None
     kube.delete(live)

@@ -32,7 +32,7 @@ def suffixed(namespace):
 
 
 def install_with_helm(kube):
-    """Create the objects by which the commands recognize a kit, with Helm's labels."""
+    """Simulate a Helm install by creating, with Helm's labels, the few objects that the CLI uses to detect one."""
     options = pack.InstallOptions(events=False, own_repository=True, instance_id="dba")
     for item in pack.load(options, kube.namespace).objects:
         if item["metadata"]["name"] in ("backup", "failover-drill", "tiphys-settings"):
@@ -157,7 +157,7 @@ def test_upgrade_keeps_names_namespace_and_kill_switch(team):
     old = team.in_namespace("dba")
     objects = pack.load(pack.InstallOptions(), "dba").objects
     for item in objects:
-        # Released manifests set the kill switch and had no part labels.
+        # Simulate an earlier release, whose manifests set the kill switch and had no `tiphys.dev/part` label.
         item["metadata"]["labels"].pop("tiphys.dev/part", None)
         if item["metadata"]["name"] == "tiphys-settings":
             item["data"]["drills"] = "on"

@@ -26,7 +26,7 @@ RELEASED_SETTINGS = {**SETTINGS, "data": {**SETTINGS["data"], "drills": "on"}}
 
 
 def build(folder, namespace, **paths):
-    """Build a user's kustomization whose fields list folders in manifests/."""
+    """Build a kustomization as a user would. Each keyword is a field that lists folders under `manifests/`."""
     fields = {key: [os.path.relpath(MANIFESTS / name, folder) for name in names] for key, names in paths.items()}
     (folder / "kustomization.yaml").write_text(json.dumps({"namespace": namespace, **fields}))
     done = subprocess.run(["kubectl", "kustomize", str(folder)], capture_output=True, text=True, check=False)
@@ -99,7 +99,10 @@ def api(tmp_path):
 
 
 def set_kill_switch(api, value):
-    """Change the value, and own it as `kubectl patch` does. The local API server records owners only for an apply."""
+    """Set the kill switch and take ownership of the field, as `kubectl patch` would.
+
+    This uses server-side apply, because the local API server records field managers only for apply requests.
+    """
     if value != "on":
         body = json.dumps({**SETTINGS, "metadata": {"name": "tiphys-settings"}, "data": {"drills": value}}).encode()
         path = "/api/v1/namespaces/tiphys/configmaps/tiphys-settings?fieldManager=user&force=true"

@@ -1,4 +1,4 @@
-"""Tests that any process can undo a cordon, no matter when the process that created it was killed."""
+"""Tests that another process can undo a cordon, at whatever point the process that created it was killed."""
 
 from __future__ import annotations
 

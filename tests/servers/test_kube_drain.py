@@ -44,7 +44,7 @@ def kube(platform: Cluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kube]:
     yield connected
     for resource in ("statefulsets", "poddisruptionbudgets", "pods"):
         for item in connected.all(resource):
-            with suppress(NotFound):  # it may have been deleted with its owner
+            with suppress(NotFound):  # The object may already have been deleted along with its owner.
                 connected.delete(resource, item["metadata"]["name"], grace_seconds=0 if resource == "pods" else None)
     for name in nodes(connected):
         connected.patch("nodes", name, {"spec": {"unschedulable": None}})
@@ -201,7 +201,7 @@ def test_pods_of_one_budget_take_turns_and_do_not_delay_other_pods(kube: Kube) -
 
 
 def test_replacement_pod_with_the_same_name_is_ignored(kube: Kube) -> None:
-    """The node is not cordoned, so the replacement runs on it. The drain must not wait for it or evict it."""
+    """The node is not cordoned, so the replacement pod runs there too. The drain must not evict it or wait for it."""
     kube.create("statefulsets", stateful("back", 1, "node-1"))
     (item,) = ready(kube, "back", 1)
     evictions = drain(kube, "node-1", decide([item], POLICY), 30.0)

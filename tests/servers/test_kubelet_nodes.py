@@ -13,7 +13,7 @@ from tiphys.local.kubelet.nodes import node_object
 
 
 def test_the_official_client_lists_the_nodes(api: ApiServer, kube: Kube) -> None:
-    """The client's models require every field that Kubernetes always sets."""
+    """The official client's models reject a node that lacks any field that Kubernetes always sets."""
     for number in (1, 2):
         kube.create("nodes", node_object(api.settings, number, time.time()))
     with config.new_client_from_config(str(api.settings.kubeconfig)) as api_client:

@@ -157,7 +157,8 @@ async def test_isolation_survives_kubelet_restarts_and_connections_resume(platfo
                 with pytest.raises(TimeoutError):
                     far.connect(address, 0.5)
                 heard = far.heard(0.5, old)
-                if not watched:  # Connections that the pod opens now are blocked only after the kubelet restarts.
+                # While the kubelet is down, new outgoing connections are not blocked, so check only the old ones.
+                if not watched:
                     heard = {sock: what for sock, what in heard.items() if sock in (old, far.from_pod[0])}
                 assert heard == {}, "no data or reset may pass in either direction"
                 if watched:
@@ -247,7 +248,7 @@ def test_only_selected_running_local_pods_are_isolated() -> None:
 
 
 def test_missing_ptrace_permission_error_names_the_sysctl(tmp_path: Path) -> None:
-    if os.geteuid() == 0:  # Root has the permission, so fork a process that runs as another user.
+    if os.geteuid() == 0:  # Root is always allowed to use ptrace, so fork a process that runs as another user.
         with socket.create_server(("127.0.0.1", 0)) as listener:
             reading, writing = os.pipe()
             ours = os.getpid()

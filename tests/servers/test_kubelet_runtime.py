@@ -24,7 +24,7 @@ def run(folder: Path, *argv: str, **env: str) -> ContainerProcess:
 
 
 async def main_pid(process: ContainerProcess) -> int:
-    """Wait for the main process's PID. Reject values that `kill` would treat as more than one process."""
+    """Wait for the PID of the main process, and check that it is safe to pass to `kill`."""
     await eventually_async(process.main_pid)
     pid = process.main_pid()
     assert pid is not None and pid > 1
@@ -126,7 +126,7 @@ async def test_reused_pid_is_not_adopted_or_signalled(tmp_path: Path) -> None:
     try:
         assert ContainerProcess.adopt(tmp_path / "main", identity, 0.0) is None
         assert not is_running(unrelated.pid, parse_stat(line).started)
-        # A shim file with another container's ID is not adopted either.
+        # The process is not adopted either if the shim file has another container's ID.
         shim.write_text(f"other\n{line}\n")
         assert ContainerProcess.adopt(tmp_path / "main", identity, 0.0) is None
         shim.write_text(f"{identity}\n{line}\n")

@@ -113,7 +113,7 @@ def test_unusable_server_on_path_is_skipped_with_a_reason(
     program(tmp_path / "bin", "mysqld", server, code)
     program(tmp_path / "bin", "mysqlrouter", "MySQL Router  Ver 9.7.4 for Linux on x86_64")
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
-    # The cache is empty too, so the error must give both reasons.
+    # Use an empty cache as well. The error must explain why neither `PATH` nor the cache is usable.
     monkeypatch.setenv("TIPHYS_CACHE", str(tmp_path / "cache"))
     with pytest.raises(MySQLUnavailable, match=reason) as caught:
         mysql_packages.find()

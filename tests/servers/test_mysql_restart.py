@@ -82,7 +82,7 @@ class Kubelet(threading.Thread):
                     leader = self.primary_address()
                     self.start_server(name, self.create_pod)
                     time.sleep(REGISTER_SECONDS)
-                    # The operator registers a member only through the primary on which its join started.
+                    # The operator registers the member only if the primary has not changed since the join started.
                     if self.primary_address() == leader:
                         self.query_one(leader, REGISTER, server.address, own, name)
                 elif process.poll() is not None:
@@ -103,7 +103,8 @@ class Kubelet(threading.Thread):
             server = self.servers[name]
             server.start()
             server.wait()
-            report_running(name)  # A container is reported as running long before its server joins.
+            # Report the container as running first, because that happens long before the server joins.
+            report_running(name)
             server.join()
 
     def stop(self) -> None:
@@ -196,7 +197,7 @@ def test_method_server_skips_servers_that_were_already_restarted(kubelet: Kubele
     acquire_lock(kubelet.kube)
     events = run(
         kubelet, RestartOptions(Method.SERVER, original_identities=known)
-    )  # Only the chosen server still has its original identity.
+    )  # Only `chosen` has not been restarted since the identities were recorded.
     after = started(kubelet)
     assert [each.kind for each in events] == ["restarting", "restarted"] and events[0].pod == chosen
     assert {name for name in before if after[name] != before[name]} == {chosen}
@@ -223,7 +224,7 @@ def test_group_elects_a_primary_if_switching_to_a_newer_member_is_refused(kubele
     assert events[-1].pod == old != primary(kubelet.kube)
 
 
-@pytest.mark.soak  # test_mysql_upgrade.py also covers a server that does not rejoin.
+@pytest.mark.soak  # This is marked as soak because test_mysql_upgrade.py already covers a server that does not rejoin.
 def test_restart_stops_at_a_member_that_does_not_rejoin_and_resumes(kubelet: Kubelet) -> None:
     before, old = started(kubelet), primary(kubelet.kube)
     first = max(set(before) - {old})
@@ -268,7 +269,7 @@ def test_budget_that_blocks_the_eviction_is_named(kubelet: Kubelet, monkeypatch:
 def test_no_eviction_if_a_member_left_while_a_budget_blocked_it(
     kubelet: Kubelet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A killed member's pod becomes Ready before it rejoins, so the budget alone would allow the next eviction."""
+    """The disruption budget is not enough, because a killed member's pod becomes Ready before the member rejoins."""
     before, kube = started(kubelet), kubelet.kube
     monkeypatch.setattr(core, "STABLE_TIMEOUT", 2.0)
     selector = {"matchLabels": {"mysql.oracle.com/cluster": "demo"}}

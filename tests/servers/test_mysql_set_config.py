@@ -33,7 +33,7 @@ pytestmark = pytest.mark.timeout(900)
 
 
 class Pods(Kubelet):
-    """Starts each new pod's server with the settings in the ConfigMap, and reports startup failures."""
+    """A fake kubelet that starts each new pod's server with the ConfigMap's settings and reports startup failures."""
 
     def __init__(self, kube: Kube, servers: list[Server], home: Path) -> None:
         super().__init__(kube, servers)
@@ -309,7 +309,7 @@ def test_setting_that_prevents_startup_is_rolled_back(pods: Pods) -> None:
 
 
 def interrupt_run(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Interrupt set-config after the first member. As after SIGKILL, nothing is undone and the lock remains."""
+    """Interrupt set-config after the first member. Like a SIGKILL, this undoes nothing and leaves the lock held."""
     real = step.set_everywhere
 
     def dies(members: Any, settings: Any, static: Any, **more: Any) -> None:

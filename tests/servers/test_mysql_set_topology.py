@@ -48,7 +48,7 @@ NUMBERS = "SELECT @@global.auto_increment_increment, @@global.auto_increment_off
 PERSISTED = "SELECT variable_name FROM performance_schema.persisted_variables WHERE variable_name LIKE 'auto_inc%'"
 ALL = "demo-0,demo-1,demo-2"
 SEEN_AFTER_SECONDS = 0.3
-"""InnoDB refreshes information_schema.innodb_trx at most every 0.1 s."""
+"""Time to wait until a transaction is visible in `innodb_trx`, which InnoDB refreshes at most every 0.1 s."""
 
 
 def change(mode: str, **given: Any) -> SetTopologyOutputs:
@@ -97,7 +97,8 @@ def test_mode_switch_is_idempotent_and_sets_and_restores_auto_increment(kube: Ku
     run(servers[0], "INSERT INTO there.a (who) VALUES (9)")
     for server in servers:
         _wait_for_value(server, "SELECT COUNT(*) FROM there.a", 1)
-    # All three insert before any commits. The group would roll back a transaction with a duplicate ID.
+    # Insert on all three members before committing on any of them.
+    # If two members generated the same ID, the group would roll back one of the transactions.
     open_ = [server.connect() for server in servers]
     for number, connection in enumerate(open_):
         query(connection, "BEGIN")
@@ -139,7 +140,7 @@ def test_other_runbooks_are_refused_in_multi_primary_mode(kube: Kube) -> None:
             namespace="tiphys", cluster="demo", servers=None, routers=2, delete_claims=False, allow_outage=False,
             dry_run=False, timeout_seconds=30,
         )  # fmt: skip
-    # A run that checked before the annotation existed is refused when it acquires the lock.
+    # A run that passed its checks before the mode changed is still refused when it tries to acquire the lock.
     with pytest.raises(Refused, match="is in multi-primary mode"):
         cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("drill-1", "kill", cluster_lock.now()))
     assert DrillFacts.__dataclass_fields__["lock"], "drills' guards read the same annotation"
@@ -278,7 +279,7 @@ def test_switch_is_refused_during_another_group_action(kube: Kube, servers: list
     query(holder, "CREATE TABLE held.t (id INT PRIMARY KEY)")
     query(holder, "BEGIN")
     query(holder, "INSERT INTO held.t VALUES (1)")
-    # The primary switch waits up to 600 s for that transaction.
+    # Start a primary switch, which waits up to 600 s for the open transaction.
     ((other,),) = run(servers[1], "SELECT @@server_uuid")
     switch = f"SELECT group_replication_set_as_primary('{other}', 600)"
     switch_connection = servers[0].connect(read_timeout=300)
@@ -298,7 +299,7 @@ def test_switch_is_refused_during_another_group_action(kube: Kube, servers: list
 
 
 def test_multi_primary_mode_is_refused_with_mixed_versions(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
-    # Only one MySQL version is installed, so change one member's version in the snapshot.
+    # Fake a different version for one member, because only one MySQL version is installed.
     def read(*given: Any) -> ClusterSnapshot:
         found = read_settled_cluster(*given)
         first, *others = found.topology.members

@@ -1,4 +1,4 @@
-"""Tests of applying and rolling back settings while a member is unreachable and its persisted variables are unknown."""
+"""Tests of applying and rolling back settings while an unreachable member's persisted variables cannot be read."""
 
 from __future__ import annotations
 

@@ -62,7 +62,7 @@ def make_cluster(kube: Kube) -> None:
         kube.patch("nodes", f"node-{number}", {"status": {"conditions": READY[1:]}}, subresource="status")
         make_pod(kube, f"demo-{number}", address, "mysqld", "mysql", f"node-{number}")
     make_pod(kube, "demo-router-a", ROUTER, "mysqlrouter", "router", "node-0")
-    # A read replica is not a group member, and this one is not Ready.
+    # Add a read replica that is not Ready. It must be ignored, because it is not a group member.
     labels = {CLUSTER_LABEL: "demo", "component": "mysqld", "mysql.oracle.com/instance-type": "read-replica"}
     replica = {"containers": [{"name": "mysql", "image": "localhost/host:1"}]}
     kube.create("pods", object_of("Pod", "demo-reports-0", labels=labels, spec=replica))
@@ -78,7 +78,7 @@ def place(group: list[Server], api: ApiServer) -> Iterator[Kube]:
 
 @pytest.fixture
 def kube(place: Kube) -> Iterator[Kube]:
-    """The client of `place`. The SIGTERM handler, which the steps replace, is restored after the test."""
+    """The client from the `place` fixture. Restores the SIGTERM handler afterwards, because the steps replace it."""
     before = signal.getsignal(signal.SIGTERM)
     yield place
     signal.signal(signal.SIGTERM, before)
@@ -135,7 +135,7 @@ def another(kube: Kube) -> str:
 def test_measured_switch_loses_no_writes_and_cleans_up(
     kube: Kube, servers: list[Server], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # Writes are occasionally slow on a loaded machine, which must not fail this test.
+    # Relax the steady-state check, because writes are occasionally slow on a loaded machine.
     monkeypatch.setattr(observing, "STEADY_SECONDS", 0.3)
     monkeypatch.setattr(observing, "STEADY_LIMIT_SECONDS", 120.0)
     old, new = primary(kube), another(kube)
@@ -161,7 +161,7 @@ def test_member_with_the_highest_weight_is_chosen(kube: Kube, servers: list[Serv
         assert outputs.summary.startswith(
             f"dry run: nothing was changed. This would switch the primary of demo from {old}"
         )
-        # Writes of the previous test may still be queued.
+        # Accept any queue length, because writes from the previous test may still be in the applier queue.
         assert re.search(rf"{heavy}: weight 90, applier queue \d+, node node-{heavy[-1]}, chosen", outputs.summary)
         assert (outputs.old_primary, outputs.new_primary) == (old, heavy), "a dry run names the planned primary"
         assert primary(kube) == old and outputs.write_downtime_seconds is None

@@ -110,7 +110,7 @@ def test_unverified_server_is_rejected_before_the_login(
     server: Server, kube: Kube, present: Present, keys: Callable[[], dict[str, str] | None], message: str
 ) -> None:
     present(keys())
-    # An attempted login would fail with "access denied" instead.
+    # The password is wrong, so the error would be "access denied" if a login were attempted.
     with pytest.raises(Refused, match=message):
         cipher(server, replace(credentials_for(kube), password="wrong"))
     with pytest.raises(Refused, match=f"Did not log in to demo-0: .*{message}"):
@@ -135,8 +135,10 @@ def test_certificate_with_another_name_is_accepted_only_from_a_router(
     with pytest.raises(Refused, match=r"certificate for db\.example\.com, not for \*\.demo-instances\.tiphys\.svc"):
         cipher(server, credentials)
     other_ca = credentials_for(kube)
-    monkeypatch.delenv(tls.VARIABLE)  # The test Router inherits the environment, and connects without TLS.
-    cipher(server, ROOT)  # This caches the password, which a login without TLS needs.
+    # Unset the variable, because the test Router inherits the environment and must connect without TLS.
+    monkeypatch.delenv(tls.VARIABLE)
+    # Log in over TLS once, because a login without TLS works only after the server has cached the password.
+    cipher(server, ROOT)
     with router(address, [server.address]):
         with session(address, 6446, credentials) as connection:
             assert query(connection, "SELECT 1") == [(1,)]

@@ -34,7 +34,9 @@ def containers(version: str) -> list[dict[str, Any]]:
 
 
 class Platform(Kubelet):
-    """Also simulates the operator, which copies spec.version to the pod template, and an image registry.
+    """A fake kubelet that also simulates an image registry and the operator.
+
+    The operator's part is to copy `spec.version` to the pod template.
 
     Attributes:
         absent: Versions that have no image.
@@ -60,7 +62,7 @@ class Platform(Kubelet):
             self.report_running(name)
 
     def replace_pod(self, name: str) -> None:
-        """Replace a pod. Its server leaves and rejoins the group, but keeps its process to save the startup time."""
+        """Replace a pod. Its server leaves and rejoins the group, but the process is reused to save startup time."""
         self.query_one(self.servers[name].address, "STOP GROUP_REPLICATION")
         self.kube.delete("pods", name, grace_seconds=0)
         self.create_pod(name)

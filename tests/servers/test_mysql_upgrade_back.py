@@ -33,7 +33,7 @@ def cluster(kube: Kube, name: str, version: str) -> None:
 
 
 def test_journal_entry_without_a_lock_rolls_nothing_back(kube: Kube) -> None:
-    cluster(kube, "a", "9.7.4")  # A later run requested this version.
+    cluster(kube, "a", "9.7.4")  # This version was requested by a later run, not by the killed one.
     journal.add(kube, "a", upgrade_lock("killed-early"))
     assert run() == 1 and noted(kube) == []
     assert kube.cluster("a")["spec"]["version"] == "9.7.4"

@@ -1,4 +1,4 @@
-"""Tests of what is sent to each kind of service. Requests for Slack and Teams are intercepted before they leave."""
+"""Tests of the payload for each kind of notification service. Slack and Teams requests are intercepted."""
 
 import email
 import email.policy

@@ -50,7 +50,7 @@ LONG = (
     "INSERT INTO shop.long_rows WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900)"
     " SELECT i, REPEAT('x', 2700) FROM n",
 )
-"""A table whose chunk is longer than a mebibyte."""
+"""Statements that create a table with a chunk larger than 1 MiB."""
 EVENT = "CREATE EVENT shop.nightly ON SCHEDULE EVERY 1 DAY DO SET @a = 1"
 
 
@@ -351,7 +351,7 @@ def test_failed_backup_reports_the_cause_and_keeps_only_the_mysqlbackup(
     with pytest.raises(StepError, match="secretKey|SignatureDoesNotMatch"):
         back_up_with_operator(kube, bucket, wrong, new_request(name))
     assert not bucket.keys(backup_prefix(name)) and leftovers(kube, name) == [f"mysqlbackups/{name}"]
-    # After two failed pods the Job is suspended. A third pod would wait forever for the deleted Secret.
+    # The Job is suspended after two pods have failed, because a third would wait forever for the deleted Secret.
     eventually(
         lambda: any(
             condition["type"] == "Suspended" and condition["status"] == "True"
@@ -368,7 +368,7 @@ def test_backup_succeeds_on_the_operators_second_attempt(
 ) -> None:
     request = new_request("src-20260106-000000", "run-2")
     operator_backup._create(kube, bucket, settings, request)
-    # The Job waits for its Secret. It then finds this file in its folder, so its first attempt fails.
+    # While the Job waits for its Secret, put a file into the backup folder so that the first attempt fails.
     bucket.put(f"{backup_prefix(request.name)}@.json", b"{}")
     manifest = back_up_with_operator(kube, bucket, settings, request)
     assert manifest.name == request.name and manifest.rows and leftovers(kube, request.name) == []
@@ -428,7 +428,7 @@ def test_unsupported_init_db_makes_the_cluster_invalid(kube: Kube, settings: Set
 
     eventually(lambda: status() == "INVALID", "INVALID")
 
-    def has_event() -> bool:  # the status is written before the event
+    def has_event() -> bool:  # The operator writes the status before the event, so the event must be polled for.
         return any(
             event["involvedObject"]["name"] == "cloned" and "spec.initDB.clone.secretKeyRef" in event["message"]
             for event in kube.all("events")

@@ -71,7 +71,7 @@ def test_bootstrap_clears_a_leftover_force_members_setting(tmp_path: Path, monke
         dead.kill()
 
         def try_to_force() -> bool:
-            with suppress(GroupError):  # raised until the server notices the failure
+            with suppress(GroupError):  # The call fails until the server notices that the other member is dead.
                 quorum.force_quorum(left.address, admin)
                 return True
             return False
@@ -88,7 +88,7 @@ def test_bootstrap_clears_a_leftover_force_members_setting(tmp_path: Path, monke
 def join_and_die(left: Server, joiner: Server) -> None:
     """Kill a joining server after group communication has added it, but before it is in a membership view.
 
-    That state lasts for milliseconds, so the joiner is allowed to run for only a few milliseconds at a time.
+    That state lasts only milliseconds. To hit it, the joiner is paused and resumed for a few milliseconds at a time.
     """
     rows(left, "CREATE DATABASE lasting")
     rows(left, "CREATE TABLE lasting.t (id INT AUTO_INCREMENT PRIMARY KEY)")
@@ -129,7 +129,7 @@ def join_and_die(left: Server, joiner: Server) -> None:
         thread.join(60)
 
 
-# The driver leaves the socket of a connection that was lost to the garbage collector.
+# The driver does not close the socket of a lost connection, which causes a warning during garbage collection.
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning", "ignore::ResourceWarning")
 @pytest.mark.soak
 def test_group_stuck_on_an_old_incarnation_is_detected_and_restarts_without_loss(
@@ -157,11 +157,11 @@ def test_group_stuck_on_an_old_incarnation_is_detected_and_restarts_without_loss
         trying = threading.Thread(target=try_to_join, daemon=True)
         trying.start()
         eventually(lambda: names_old_incarnation(left.address, admin, 30), "the join to be rejected", interval=0.1)
-        joiner.kill()  # the join attempt would otherwise take a minute
+        joiner.kill()  # Kill the joiner, because its attempt would take a minute to time out.
         trying.join(60)
         joiner.start()
         acknowledged = rows(left, "SELECT COUNT(*) FROM lasting.t")
-        # `RejoinAttempts.end_group` would stop the server cleanly, which takes MySQL more than a minute.
+        # Kill the server instead of calling `RejoinAttempts.end_group`, because a clean stop takes over a minute.
         left.kill()
         left.start()
         left.wait()

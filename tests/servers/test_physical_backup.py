@@ -1,4 +1,4 @@
-"""Physical backups of a real server in a real S3, and real clones from them."""
+"""Tests of taking physical backups of a real server to a real S3 server, and of cloning servers from them."""
 
 import os
 import subprocess

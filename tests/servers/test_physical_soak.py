@@ -138,7 +138,7 @@ def load(*jobs):
 
 
 def take_under_load(bucket, *jobs, **options):
-    """Return a backup that has data in every stage."""
+    """Take a backup under write load, making sure that every clone stage transfers data."""
     with load(*jobs), pytest.MonkeyPatch.context() as patch:
         patch.setattr(recorder, "OBJECT_BYTES", 1 << 20)
         at_stage(patch, Stage.FILE_COPY, lambda: sql(SOURCE, "UPDATE shop.items SET k = k DIV 2", "DO SLEEP(1)"))
@@ -179,7 +179,7 @@ def test_clone_resumes_in_each_stage_and_survives_a_slow_s3(original, bucket, tm
     def interrupted(name, *skip):
         if name in cuts:
             cuts.remove(name)
-            time.sleep(0.3)  # The donor sends keep-alives meanwhile.
+            time.sleep(0.3)  # During this delay, the donor has to send keepalives.
             raise Temporary("S3 is unavailable")
         yield from frames(name, *skip)
 
@@ -234,7 +234,7 @@ def test_killed_donor_fails_the_backup_and_leaves_nothing_after_the_next_one(ori
         original.wait()
     assert not leftovers(bucket, "lost")
     monkeypatch.setattr(recorder.Recorder, "_change_stage", change_stage)
-    take(bucket)  # A crashed server keeps its archived redo until the next clone.
+    take(bucket)  # After a crash, the server frees its archived redo log only when the next clone runs.
     eventually(lambda: donor_is_free(original), "the archived redo to be freed", 30)
 
 
@@ -278,7 +278,8 @@ def test_earlier_releases_neither_choose_nor_prune_finished_or_running_backups(o
             command = [sys.executable, "-B", "-c", RELEASED_CODE]
             result = subprocess.run(command, env=environment, cwd=checkout, capture_output=True, text=True, check=False)
             assert result.returncode == 0 and "format 3" in result.stdout, result.stderr + result.stdout
-            assert len(result.stdout.splitlines()) == 4  # latest, two finished backups and the running one
+            # Expect one line each for `latest`, the two finished backups and the running backup.
+            assert len(result.stdout.splitlines()) == 4
         assert set(before) <= set(bucket.keys("backups/released-"))
 
     for _ in range(2):

@@ -143,7 +143,7 @@ def test_new_supervisor_takes_over_the_pods_of_a_killed_one(settings: Settings) 
     second.kill()
     second.wait(60)
 
-    # `tiphys down` without a supervisor.
+    # Stop everything as `tiphys down` does when no supervisor is running.
     parts = [Part(name, f"fakes.{name}", "") for name in PARTS]
     messages: list[str] = []
     left = end_everything(settings.home, lambda *args: messages.append(" ".join(args).strip()), (), parts, 0.5)

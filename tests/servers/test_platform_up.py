@@ -32,7 +32,7 @@ from tiphys.local.process.settings import NAMESPACE, Settings
 
 
 def invoke(home: Path, *args: str) -> subprocess.CompletedProcess[str]:
-    """Like `tool`, but in this process. Use it for commands that start no process."""
+    """Run a command like `tool` does, but in the test process. Use this for commands that start no subprocess."""
     result = CliRunner().invoke(cli, ["--home", str(home), *args], catch_exceptions=False)
     return subprocess.CompletedProcess(args, result.exit_code, result.stdout, result.stderr)
 
@@ -71,7 +71,7 @@ def test_platform_survives_crashes_and_restarts_and_can_be_purged(tmp_path: Path
         assert refused.returncode == 1 and "already running with --nodes 2" in refused.stderr
         assert invoke(home, "token").stdout.strip() == token
 
-        # The supervisor restarts a killed API server, which keeps its objects.
+        # The supervisor restarts a killed API server, and the stored objects survive.
         pid = next(part["pid"] for part in found["parts"] if part["name"] == "apiserver")
         os.kill(pid, signal.SIGKILL)
         eventually(lambda: invoke(home, "token").stdout.strip() == token, interval=0.25)
@@ -239,7 +239,7 @@ async def test_api_server_left_by_an_earlier_supervisor_is_not_initialized(
         await asyncio.sleep(1)
         assert not preparing.done() and await kube.list("secrets", NAMESPACE) == []
 
-        # The supervisor starts its own components after those of the earlier supervisor have exited.
+        # Mark S3 as running, which a supervisor does only after the previous supervisor's components have exited.
         record.parts["s3"].state = "running"
         record.save(settings.home)
         await asyncio.wait_for(preparing, PATIENCE)
@@ -278,7 +278,7 @@ async def test_rejected_manifest_raises_up_error(
     broken.mkdir()
     (broken / "gadget.yaml").write_text("apiVersion: v1\nkind: Gadget\nmetadata: {name: one}\n")
     monkeypatch.setattr(startup, "base_folder", lambda: broken)
-    # No components run in this test, and waiting for them would hide the manifest error.
+    # Stub out the wait for components. None run in this test, so the wait would fail and hide the manifest error.
     monkeypatch.setattr(startup, "wait_for_parts", lambda *_: asyncio.sleep(60))
     with pytest.raises(UpError, match="Gadget/one: .* does not support kind Gadget"):
         await startup.bring_up(settings, lambda *_: None)

@@ -85,7 +85,7 @@ async def test_half_close_is_forwarded_and_the_response_returns() -> None:
 async def test_data_sent_before_the_backend_connects_is_not_lost(half_close: bool) -> None:
     async with backend(echo) as target, listening(target) as listener:
         loop = asyncio.get_running_loop()
-        # Blocking calls hold up the event loop, so the kernel has buffered all data before the proxy accepts.
+        # These blocking calls stall the event loop, so all data is sent before the proxy accepts the connection.
         with socket.create_connection(listener.address) as client:
             client.sendall(b"x" * 200_000)
             if half_close:
@@ -135,7 +135,7 @@ async def test_slow_reader_applies_backpressure() -> None:
         while not written or before != written < limit:
             before = written
             await asyncio.sleep(0.2)
-        # Only the kernel's buffers and one proxy buffer may fill.
+        # Backpressure must stop the writer once the kernel's buffers and one proxy buffer are full.
         assert 0 < written < limit
         client.close()
 

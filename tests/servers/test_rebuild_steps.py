@@ -30,7 +30,7 @@ SOURCE = "bbbbbbbb-bbbb-bbbb-bbbb-bbbbbbbbbbbb"
 
 
 class Killed(BaseException):
-    """Ends a step without any cleanup."""
+    """Simulates a kill, which ends a step without any cleanup."""
 
 
 @pytest.fixture(scope="module")
@@ -72,7 +72,7 @@ def set_address(kube, pod, address):
 
 
 def replace_volume(kube):
-    """Give the member a new claim and pod, as Kubernetes does. The server itself stays the same."""
+    """Replace the member's volume claim and pod, as Kubernetes would. The MySQL server is not touched."""
     kube.delete("pods", POD, grace_seconds=0)
     with suppress(NotFound):
         kube.delete(CLAIMS, CLAIM)
@@ -99,7 +99,7 @@ def rebuild(plan, accept=None, seconds=0):
 
 
 def killed(monkeypatch, plan, resource):
-    """Run the step, and kill it just before it deletes an object of a resource."""
+    """Run the step, and kill it just before it deletes an object of the type `resource`."""
     real = Kube.delete
 
     def delete(self, kind, name, **options):
@@ -114,7 +114,10 @@ def killed(monkeypatch, plan, resource):
 
 @contextmanager
 def errant(group, gtid):
-    """Commit a transaction on the member, which must be outside the group. Afterwards the group accepts it."""
+    """Commit an errant transaction on the third server, which must have left the group.
+
+    On exit, the primary commits the same GTID, so that the transaction is no longer errant.
+    """
     on_secondary(group[2], *commit_empty(gtid))
     try:
         yield
@@ -233,7 +236,7 @@ def test_errant_transactions_are_discarded_only_as_far_as_the_plan_named_them(ku
 
 
 def test_extra_gtid_on_an_online_member_is_found_in_a_donor_and_in_the_result(kube, monkeypatch):
-    # An ONLINE member sends its transactions to the group, so the extra GTID is added when the set is read.
+    # An ONLINE member would replicate a real transaction to the group, so inject the extra GTID into the query result.
     real, extra = survey.query, [(f"{SOURCE}:9",)]
 
     def with_extra(connection, statement):

@@ -58,7 +58,7 @@ def planned(source, *patterns, **target):
 
 
 def prepared(source, copy, *patterns, **target):
-    """Run the stages up to the temporary dump."""
+    """Run the stages of recover-table up to and including the one that writes the temporary dump."""
     request, plan, files, backup = planned(source, *patterns, **target)
     empty(copy)
     scratch = Target(copy.address, ROOT)
@@ -95,7 +95,7 @@ def side_schemas(source):
 
 @pytest.fixture
 def shop(source, copy):
-    # The scratch server of the runbook is in a group, so it has the plugin's variables.
+    # Install the plugin for its variables. The runbook's real scratch server has them, because it runs in a group.
     if not sql(copy, "SHOW VARIABLES LIKE 'group_replication_transaction_size_limit'"):
         sql(copy, "INSTALL PLUGIN group_replication SONAME 'group_replication.so'")
     source.commit(*SHOP)

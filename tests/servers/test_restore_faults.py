@@ -66,8 +66,8 @@ def assert_restored(connection: Any) -> None:
 @pytest.mark.parametrize(
     ("module", "after", "expected"),
     [
-        (load_objects, 2, "tables"),  # between two tables
-        (load_objects, 7, "tables"),  # between two accounts
+        (load_objects, 2, "tables"),  # killed between creating two tables
+        (load_objects, 7, "tables"),  # killed between creating two accounts
         (load_objects, 25, "objects"),
         (load_objects, 29, "objects"),
         (load_indexes, 1, "indexes"),
@@ -246,7 +246,7 @@ def small(tmp_path: Path) -> Iterator[Server]:
 
 
 def test_full_disk_is_reported_and_restore_resumes_after_space_is_freed(small: Server) -> None:
-    # The disk is filled with a file, and the tables have no BLOBs: InnoDB aborts if it has no space for a BLOB.
+    # Fill the disk with a separate file. The tables have no BLOBs, because InnoDB aborts if a BLOB does not fit.
     assert small.process is not None
     ballast = Path(f"/proc/{small.process.pid}/root{small.folder}/small/ballast")
 

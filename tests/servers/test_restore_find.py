@@ -44,7 +44,7 @@ def bucket(bucket):
 
 @pytest.fixture
 def found(bucket, monkeypatch):
-    """A function that runs find-backup with the given options on a dump from MySQL version `of`."""
+    """A function that runs find-backup with the given options. Its `of` argument is the MySQL version of the dump."""
     monkeypatch.setattr(client, "connect", lambda _namespace: Namespace())
     monkeypatch.setattr(Bucket, "from_environment", lambda connections: Bucket(bucket.client, bucket.name))
     monkeypatch.setattr(Bucket, "close", lambda self: None)
@@ -65,7 +65,7 @@ def found(bucket, monkeypatch):
     [
         ("9.7.4", "9.7.4"),
         ("8.4.6-0ubuntu0.24.04.1", "8.4.6"),
-        # The operator does not support these versions. Its default version is newer, so it can load them.
+        # The operator does not support these versions. Its default version is used, which is newer and can load them.
         ("8.0.26", ""),
         ("5.7.44-log", ""),
         ("", ""),

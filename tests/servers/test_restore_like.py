@@ -87,7 +87,10 @@ def dumps(bucket):
 
 @pytest.fixture
 def back_up(bucket, dumps, monkeypatch):
-    """Return a function that stores an InnoDBCluster, or no spec, in one of the backups and returns its name."""
+    """A function that stores a cluster's spec in one of the two backups and returns the backup's name.
+
+    If the cluster is None, the backup gets no spec.
+    """
     monkeypatch.setenv("TIPHYS_BACKUP_KEY", KEY["TIPHYS_BACKUP_KEY"])
 
     def store(cluster, *, encrypted=False):

@@ -61,7 +61,8 @@ def backed_up(connection: Any, bucket: Bucket, statements: Sequence[str], exclud
     for statement in statements:
         query(connection, statement)
     selection = Selection(exclude=exclude, exclude_users=("root", "repl"))
-    topology = alone(ADDRESS, f"c{uuid.uuid4().hex[:8]}")  # Backup names must differ even within one second.
+    # Use a unique cluster name, so that two backups taken in the same second get different names.
+    topology = alone(ADDRESS, f"c{uuid.uuid4().hex[:8]}")
     name = back_up(topology, ROOT, bucket, "tiphys", selection, parallel=2)[0].name
     clear(connection)
     return S3Source(bucket, backup_prefix(name))

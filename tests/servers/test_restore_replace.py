@@ -241,7 +241,7 @@ def test_restore_killed_while_moving_old_tables_resumes(
 
 
 def die_at(patch: pytest.MonkeyPatch, module: Any, after: int) -> None:
-    """Make `module` raise `Killed` at its nth write statement, where n is `after`."""
+    """Make `module` raise `Killed` on its Nth write statement, where N is `after`."""
     left = [after]
     run = query
 
@@ -322,7 +322,7 @@ def test_long_schema_names_with_common_prefix_get_distinct_names(connection: Any
 def test_failure_before_moving_old_tables_recreates_dropped_objects(connection: Any) -> None:
     before = restore_and_modify(connection)
     begin_legacy_restore(connection)
-    # MySQL cannot move a table with a trigger into another schema.
+    # Add a trigger to make the move fail. MySQL cannot move a table that has a trigger into another schema.
     query(connection, "CREATE TRIGGER shop.late BEFORE INSERT ON shop.extra FOR EACH ROW SET NEW.c = 1")
     with pytest.raises(StepError, match=r"The replaced objects were put back"):
         restore(only=["shop"], replace=True)

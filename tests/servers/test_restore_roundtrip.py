@@ -84,7 +84,7 @@ def read_state(connection: Any) -> dict[str, Any]:
     found: dict[str, Any] = {table: query(connection, f"CHECKSUM TABLE {table}")[0][1] for table in TABLES}
     for item in [f"TABLE {table}" for table in TABLES] + OTHERS + [f"EVENT {quoted(ODD)}.never"]:
         row = query(connection, f"SHOW CREATE {item}")[0]
-        # A trigger's last field is its creation time.
+        # Omit the last fields of a trigger, which include its creation time.
         found[item] = row[:3] if item.startswith("TRIGGER") else row
     found["a"] = query(connection, f"SELECT * FROM {quoted(ODD)}.a")
     found["grants"] = sorted(row[0] for row in query(connection, "SHOW GRANTS FOR 'o''dd'@'10.%'"))

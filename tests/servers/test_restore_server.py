@@ -167,7 +167,7 @@ def test_dump_with_unknown_capability_is_refused(connection: Any, dump: Path) ->
 
 
 def rows_of(chunk: Path) -> int:
-    # Counting newlines is safe, because MySQL Shell writes a newline in a value as a backslash and the letter n.
+    # Each newline ends a row, because MySQL Shell escapes the newlines inside values.
     return zstandard.ZstdDecompressor().decompressobj().decompress(chunk.read_bytes()).count(b"\n")
 
 
@@ -212,7 +212,7 @@ def test_finished_run_is_idempotent_and_another_run_is_refused(connection: Any) 
     assert restore(VECTOR, workflow="restore-1") == first
     with pytest.raises(Refused, match="already"):
         restore(VECTOR, workflow="restore-2")
-    # An Idempotency-Key can create a later run with the same name after the first Workflow was deleted.
+    # A later run can have the same name, if its `Idempotency-Key` is reused after the first Workflow is deleted.
     query(connection, "DROP TABLE shop.vacant")
     with pytest.raises(Refused, match="already"):
         restore(VECTOR, workflow="restore-1")

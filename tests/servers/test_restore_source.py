@@ -90,7 +90,8 @@ def test_download_fails_if_object_changes_before_it_resumes(
     stream = ObjectStream(Bucket(Breaking(bucket.client, "cut", tagged), "sources"), "x")
     for _ in range(3):
         stream.read(1000)
-    time.sleep(0 if tagged else 1.1)  # Modification times have a resolution of one second.
+    # Without an ETag, a change is detected by the modification time, which has a resolution of one second.
+    time.sleep(0 if tagged else 1.1)
     bucket.put("x", b"b" * 9000)
     with pytest.raises(StepError, match="412|Precondition"):
         stream.read(1000)

@@ -148,7 +148,10 @@ def test_rows_written_during_load_stay_in_old_table_and_are_reported(source, db,
 
 
 def kill_and_repeat(source: FolderSource, db: Any, scope: dict[str, Any], pattern: str, occurrence: int = 1) -> bool:
-    """Kill a restore, use the table, and run the restore again. Return False if it ended before the kill."""
+    """Kill a restore, write to the table, and run the restore again.
+
+    Return False if the restore finished before it could be killed.
+    """
     expected = definitions(db, "shop")
     written = [insert_order(db)]
     try:
@@ -328,7 +331,7 @@ def test_unusual_names_modes_and_collations_survive_the_swap(source, db) -> None
     run(db, ODD)
     expected = definitions(db, "shop", "odd")
     run(db, [f"INSERT INTO odd.`{LONG}` VALUES (40, 'c')", "ALTER SCHEMA odd COLLATE ascii_bin"])
-    # The view `joined` is now broken. A view has replaced a table of the same name, and vice versa.
+    # Replace a table with a view and a view with a table, keeping the names. This also breaks the view `joined`.
     run(db, ["DROP TABLE odd.odd", "CREATE VIEW odd.odd AS SELECT 1 AS one", "DROP FUNCTION shop.twice"])
     run(db, ["DROP VIEW shop.totals", "CREATE TABLE shop.totals (id INT PRIMARY KEY)", "CREATE PROCEDURE p() DO 1"])
     query(db, "CREATE TABLE odd.legacy (id INT PRIMARY KEY) ENGINE = MyISAM")

@@ -1,4 +1,7 @@
-"""Rows bypass the binary log only while no other server needs them. A member that missed rows leaves the group."""
+"""Tests that a restore skips the binary log only while no other server needs the rows.
+
+A member that has missed rows must leave the group.
+"""
 
 import itertools
 
@@ -16,7 +19,8 @@ from steps.restore import unlogged
 from steps.restore.load import restore_from
 from steps.restore.rows import Target
 
-CHECKS_UNTIL_FIRST_COMMIT = 3  # before the load, before the chunk, before its commit
+# The check runs before the load, before the first chunk, and before that chunk is committed.
+CHECKS_UNTIL_FIRST_COMMIT = 3
 
 
 @pytest.fixture

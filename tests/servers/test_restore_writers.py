@@ -113,7 +113,7 @@ class Clients:
                     client.result()
 
     def check(self, members: list[Server], done: RestoreOutputs) -> tuple[int, int]:
-        """Compare every member with the ledger, and return the number of writes in the old and new tables."""
+        """Check each member's rows against the ledger. Return the number of writes in the old and in the new table."""
         ledger = sorted(self.ledger)
         assert len({number for number, _ in ledger}) == len(ledger) and ledger[0][0] > ROWS
         catch_up(members)

@@ -166,7 +166,7 @@ VARIABLES = {
     ("backup/operator_backup", "resource"): ["mysqlbackups", "secrets"],
     ("verify_backup/scratch_cluster", "resource"): ["persistentvolumeclaims", "secrets"],
 }
-"""The resources that a variable can name, keyed by module and variable."""
+"""The resource types that a variable may hold, keyed by (module, variable name)."""
 
 NAMES = {
     "configmaps": {
@@ -188,7 +188,7 @@ NAMES = {
         "request.runbook": "incident-report",
     },
 }
-"""The object name that a source expression stands for, for resources that a Role restricts by name."""
+"""Maps constants in the source code to object names, for the resources that a Role restricts by name."""
 
 FIXED = {
     "cluster": [("GET", "innodbclusters", "x"), ("GET", "innodbclusters", "")],
@@ -245,7 +245,8 @@ def test_every_kubernetes_request_is_allowed_for_its_accounts() -> None:
     missing, seen = [], set()
     for file in sorted(STEPS.rglob("*.py")):
         module = str(file.relative_to(STEPS))
-        # Skip kube/, whose requests run under the caller's account. Some are for nodes, which no Role can grant.
+        # Skip `kube/`, because its helpers run under the account of the calling step.
+        # Some `kube/` helpers also access nodes, which a namespaced Role cannot allow.
         for method, resource, rest in (
             requests_in(file) if module in ACCOUNTS_BY_MODULE or not module.startswith("kube/") else ()
         ):

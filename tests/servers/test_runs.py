@@ -1,6 +1,6 @@
-"""Tests of the CLI's run commands against the API server and gateway. No engine runs, so tests set the status.
+"""Tests of the CLI's run commands against the API server and the gateway.
 
-No engine runs, so the tests write each run's status.
+No workflow engine is running, so the tests write each run's status themselves.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def node(name: str, kind: str = "Pod", phase: str = "Succeeded", parent: str = "
 
 
 def put_run(platform: Settings, name: str, phase: str, nodes: list[dict[str, Any]], **status: Any) -> None:
-    """Create a Workflow with a status, or change it."""
+    """Create or update a Workflow with the given status."""
     body = {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "Workflow",

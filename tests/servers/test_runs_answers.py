@@ -40,7 +40,7 @@ def platform(api: ApiServer) -> Settings:
 
 @pytest.fixture
 def cluster_kubeconfig(platform: Settings, tmp_path: Path) -> str:
-    """A kubeconfig outside the platform's folder, which the CLI treats like that of any cluster."""
+    """A copy of the kubeconfig outside the platform's folder, which makes the CLI assume a regular cluster."""
     file = tmp_path / "of-a-cluster"
     file.write_text(platform.kubeconfig.read_text())
     return str(file)

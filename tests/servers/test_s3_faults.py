@@ -146,7 +146,7 @@ def test_transient_fault_is_retried_and_logged(
     assert stored == expected
     lines = retries(capsys)
     assert injected.hits > 0, "the fault was not triggered"
-    # On a busy machine, the short timeout may expire again.
+    # A busy machine can cause extra retries, because the short timeout may expire more than once.
     assert len(lines) == (0 if fault == "drip" else kind.times) or (kind.hang and lines)
     assert all(line["in_seconds"] > 0 and line["reason"] and re.search("x|th", line["action"]) for line in lines)
     assert not direct.client.list_multipart_uploads(Bucket=direct.name).get("Uploads")
@@ -286,7 +286,7 @@ def test_permanent_error_fails_without_retries(
 
 
 def test_clock_skew_fails_without_retries(bucket: Bucket, proxy: Proxy, capsys: pytest.CaptureFixture[str]) -> None:
-    """Retrying the request or the step would only delay the error."""
+    """Clock skew does not go away by itself, so retrying the request or the step would only delay the error."""
     proxy.meet(Fault(answer=(403, "RequestTimeTooSkewed"), times=ALWAYS))
     with pytest.raises(StepError, match=r"RequestTimeTooSkewed.*clocks of this node") as caught:
         bucket.put("x", b"small")

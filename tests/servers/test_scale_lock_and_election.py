@@ -121,7 +121,7 @@ def set_weight(server: Server, weight: int) -> None:
 
 @pytest.fixture
 def heaviest(kube: Kube, servers: list[Server]) -> Iterator[str]:
-    """Make demo-2 the primary and give demo-1 the highest weight. By name alone, demo-0 would be next."""
+    """Make demo-2 the primary and give demo-1 the highest weight. Without weights, demo-0 would be elected next."""
     move_primary(kube, "demo", "demo-2", ROOT)
     set_weight(servers[1], 90)
     yield "demo-1"

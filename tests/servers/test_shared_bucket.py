@@ -93,7 +93,7 @@ def put_unfinished(bucket, days, **fields):
 
 
 def switch(generated, bucket):
-    """Continue a generated archive as an archiver that restarts with `bucket` does."""
+    """Switch a generated archive to `bucket`, as the archiver does when it restarts with a new prefix."""
     [generated.archive] = archives_of(bucket, "tiphys", generated.cluster)
     generated.archive.continue_under_prefix()
     generated.bucket = bucket
@@ -334,7 +334,7 @@ def test_unfinished_backup_that_is_never_pruned_does_not_retain_binlogs(root, te
 
 @pytest.fixture
 def cluster(api, kube, faulty, root):
-    """The namespace tiphys, configured with the prefix."""
+    """A client for the namespace `tiphys`, whose settings include an S3 prefix."""
     server = faulty[0]
     values = {"endpoint": server.url, "region": "us-east-1", "accessKey": server.key, "secretKey": server.secret}
     data = {key: base64.b64encode(value.encode()).decode() for key, value in {**values, "bucket": root.name}.items()}

@@ -86,7 +86,7 @@ def test_reap_drops_dead_letters_beyond_the_limit(
 
     def delete_twice(resource: str, name: str) -> None:
         delete(resource, name)
-        delete(resource, name)  # Simulate a user who deletes it at the same time.
+        delete(resource, name)  # Fail as if a user had deleted the object first.
 
     monkeypatch.setattr(Kube, "delete", lambda self, resource, name: delete_twice(resource, name))
     assert reap.function(namespace="tiphys").undelivered == 3

@@ -1,4 +1,4 @@
-"""undo-transaction with concurrent clients, kills and a failover."""
+"""Tests of undo-transaction with concurrent clients, a killed step and a failover."""
 
 import json
 import random
@@ -27,7 +27,10 @@ COUNT = "SELECT (SELECT COUNT(*) FROM app.p) + (SELECT COUNT(*) FROM app.c)"
 
 
 def delete_families(source):
-    """Fill two tables and empty them. Return their checksums before that, and the GTIDs of the mistake."""
+    """Fill a parent and a child table, then delete all rows.
+
+    Return the checksums from before the deletion, and the GTIDs of the deletion.
+    """
     source.commit(
         "USE app",
         "CREATE TABLE p (id INT PRIMARY KEY, v INT)",
@@ -48,7 +51,7 @@ def test_undo_that_is_killed_ten_times_applies_each_row_once_and_outputs_all_its
     for _ in range(10):
         done, executed = restored(source.primary), source.executed()
         with start_undo(source, gtids, "killed", batch_rows=5, rows_per_second=200) as process:
-            if rng.random() < 0.3:  # Kill it while it plans.
+            if rng.random() < 0.3:  # Sometimes kill the step while it is still planning.
                 eventually(lambda executed=executed: source.executed() != executed)
             else:
                 eventually(lambda done=done: restored(source.primary) > done)

@@ -1,4 +1,7 @@
-"""After a random mistake, later writes and an undo, random tables equal a server on which the mistake never ran."""
+"""Property tests of undo-transaction, with random tables, a random mistake and later writes.
+
+After the undo, the tables must equal those on a second server on which the mistake never ran.
+"""
 
 import random
 from contextlib import suppress
@@ -82,7 +85,8 @@ def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy,
             query(connection, "USE app")
         subjects = []
         for subject in map(Subject, random_tables(number, count, tuple(query(live, COLLATIONS)))):
-            with suppress(mysql.connector.Error):  # For example, MySQL 8.4 has no VECTOR.
+            # Skip tables that the server rejects, such as those with a VECTOR column on MySQL 8.4.
+            with suppress(mysql.connector.Error):
                 for connection in (live, spared):
                     query(connection, subject.table.create)
                     for rid, row in enumerate(subject.table.rows):
@@ -124,7 +128,8 @@ def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy,
             listed = sum(each.conflicts for each in result.tables if each.name == name)
             assert left <= changed and all(final.get(rid) == kept.get(rid) for rid in left), subject.table.create
             assert bool(listed) == bool(changed & rids) == any(table == name for table, _ in result.listed)
-            if subject.has_own_key:  # A conflict also keeps the row whose key it took, possibly as one change.
+            # One listed conflict can leave two rows unchanged: the row itself, and the row whose key it took.
+            if subject.has_own_key:
                 assert listed <= len(left) <= 2 * listed, subject.table.create
             else:
                 assert {key for table, key in result.listed if table == name} == {f"rid={rid}" for rid in left}

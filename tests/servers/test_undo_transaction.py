@@ -1,4 +1,4 @@
-"""undo-transaction on a real group with a real archive: results, conflicts and refusals."""
+"""Tests of the results, conflicts and refusals of undo-transaction, on a real group with a real archive."""
 
 import json
 from dataclasses import replace
@@ -27,7 +27,7 @@ def commit(source, *statements):
 
 
 def state(source):
-    """Return the checksum and the rows of every table, after checking its indexes."""
+    """Run CHECK TABLE on every table, and return the rows and the checksum of each."""
     found = {}
     with session(source.primary.address, 3306, ROOT) as connection:
         query(connection, "USE app")
@@ -66,7 +66,8 @@ def test_dry_run_changes_nothing_and_the_undo_can_be_repeated_and_undone(source,
     before = state(source)
     gtids = commit(source, "DELETE FROM t WHERE id < 3")
     source.catch_up()
-    purge(source.primary)  # The first transaction is only in the archive, and the others are only on the server.
+    # After the purge, the DELETE is only in the archive, and the later transactions are only on the server.
+    purge(source.primary)
     gtids |= commit(source, "UPDATE t SET v = '<b>secret' WHERE id = 3", "INSERT INTO t VALUES (9, 9, 'nine')")
     after = state(source)
 
@@ -94,7 +95,7 @@ def test_later_changes_are_conflicts_that_refuse_or_are_skipped(source):
     gtids = commit(source, "UPDATE t SET v = 'wrong' WHERE id <= 3", "DELETE FROM t WHERE id > 3")
     commit(
         source,
-        "UPDATE t SET u = 100 WHERE id = 1",  # Another column of the same row.
+        "UPDATE t SET u = 100 WHERE id = 1",  # updates another column of a row that the mistake changed
         *("UPDATE t SET v = 'x' WHERE id = 2", "UPDATE t SET v = 'wrong' WHERE id = 2"),
         *("INSERT INTO t VALUES (4, NULL, '')", "DELETE FROM t WHERE id = 4"),
         "INSERT INTO t VALUES (50, 5, 'newer')",

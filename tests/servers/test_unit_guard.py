@@ -1,4 +1,4 @@
-"""Tests that a unit test fails, and the error names the right folder, if it starts a process or uses a socket."""
+"""Tests that a unit test fails if it starts a process or uses a socket, and that the error says where to move it."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ CASES = {
 @pytest.fixture(scope="module")
 def opened(server):
     with session(MEMBER, 3306, ROOT) as connection:
-        # Group Replication accepts rows of a table without a key only if they are not logged.
+        # Turn off binary logging, because Group Replication rejects logged writes to tables without a primary key.
         for statement in ("SET sql_log_bin = 0", "CREATE SCHEMA sums", "USE sums"):
             query(connection, statement)
         yield connection

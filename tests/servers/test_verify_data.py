@@ -106,7 +106,10 @@ def world(server: Server, bucket: Bucket) -> Iterator[BackedUpServer]:
 
 @pytest.fixture
 def modify(world: BackedUpServer) -> Iterator[Callable[..., None]]:
-    """A function that runs a statement. Further arguments are undo statements, run in reverse after the test."""
+    """A function that runs a statement.
+
+    Any further arguments are undo statements, which run in reverse order after the test.
+    """
     undo: list[str] = []
     with session(ADDRESS, 3306, ROOT, database=SCHEMA) as connection:
 
@@ -167,7 +170,7 @@ def test_intact_backup_matches_the_server(world: BackedUpServer) -> None:
 def test_corrupt_file_is_reported(world: BackedUpServer, change: Any) -> None:
     name = chunk(world)
     content = world.bucket.get(world.folder + name)
-    at = len(content) // 2  # The chunk size depends on the speed of the machine.
+    at = len(content) // 2  # Use a relative offset, because the chunk size depends on the speed of the machine.
     change(name, content[:at] + bytes([content[at] ^ 4]) + content[at + 1 :])
     assert list(world.objects()) == [name]
     assert "is damaged: its SHA-256 is" in world.objects()[name]

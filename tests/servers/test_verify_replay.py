@@ -74,7 +74,8 @@ def test_stopped_archiver_replay_error_damage_and_gap_are_reported(shop, scratch
 
 
 def test_replay_that_omits_an_account_is_reported_as_incomplete(shop, scratch):
-    shop.commit("CREATE USER mysqlmetrics, clerk")  # mysqlmetrics is one of the operator's accounts
+    # `mysqlmetrics` is an operator account, so the replay omits this statement.
+    shop.commit("CREATE USER mysqlmetrics, clerk")
     shop.catch_up()
     found = check(shop, scratch)
     assert "clerk" in found.incomplete and not found.problem
@@ -86,7 +87,7 @@ def test_stored_column_replayed_in_another_time_zone_is_a_difference(shop, scrat
     shop.commit(
         "CREATE TABLE shop.sales (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
         "SET time_zone = '+12:45'",
-        # Without the first row, the applier computes the same day as the source.
+        # The applier computes a different day than the source only if the row with NULL comes first.
         "INSERT INTO shop.sales (id, at) VALUES (0, NULL), (1, '2026-03-02 00:30:00')",
     )
     shop.catch_up()

@@ -167,7 +167,7 @@ def test_reap_removes_only_clusters_of_deleted_or_finished_workflows(kube: Kube)
     for run, phase in (("verify-1", "Running"), ("verify-2", "Failed"), ("verify-3", "")):
         workflow(kube, run, phase)
         create_or_resume(kube, order(workflow=run), run)
-    create_or_resume(kube, order(workflow="verify-4"), "verify-4")  # its workflow is gone
+    create_or_resume(kube, order(workflow="verify-4"), "verify-4")  # The workflow of this cluster no longer exists.
     clusters = kube.all("innodbclusters")
     phases = {"verify-1": "Running", "verify-2": "Failed", "verify-3": ""}
     gone = {scratch_name("demo", "verify-2"), scratch_name("demo", "verify-4")}
@@ -206,7 +206,7 @@ def test_reap_continues_after_a_cluster_that_cannot_be_removed(kube: Kube, monke
 
 
 def test_volumes_are_removed_if_only_the_journal_entry_remains(kube: Kube) -> None:
-    """Kubernetes garbage-collects the cluster and its Secret with their Workflow, but not the volume claims."""
+    """Deleting the Workflow garbage-collects the scratch cluster and its Secret, but leaves the volume claims."""
     created = {
         run: str(create_or_resume(kube, order(workflow=run), run)["metadata"]["name"])
         for run in ("verify-1", "verify-2")

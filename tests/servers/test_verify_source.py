@@ -28,7 +28,7 @@ from steps.verify_backup.scratch_cluster import stop_events
 
 NUMBERS = "(WITH RECURSIVE r AS (SELECT 1 n UNION ALL SELECT n + 1 FROM r WHERE n < 500) SELECT n FROM r) numbers"
 BEFORE_BACKUP = (
-    # Each member created this account with a different salt.
+    # Give the account the same password hash on all members. Each member created it with a different salt.
     f"ALTER USER {REPLICATION.user} IDENTIFIED BY '{REPLICATION.password}'",
     "CREATE SCHEMA shop",
     "CREATE SCHEMA archive",
@@ -69,7 +69,7 @@ AFTER_BACKUP = (
 
 
 class Shop(Archived):
-    """A cluster with a restored backup. Each comparison continues the recovery of the same scratch server."""
+    """A source cluster whose backup is restored on a scratch server. All comparisons reuse that scratch server."""
 
     def __init__(self, servers, bucket, scratch):
         super().__init__(servers, bucket)
@@ -222,9 +222,10 @@ def test_unlogged_definition_and_account_changes_are_all_reported(shop):
 def test_ddl_is_not_blocked_and_its_tables_are_compared_in_later_snapshot(shop, monkeypatch):
     shop.commit("CREATE SCHEMA aaa", "CREATE TABLE aaa.first (id INT PRIMARY KEY)")
     todo = [
-        "RENAME TABLE shop.`a-ü` TO shop.swap, shop.`b-ü` TO shop.`a-ü`, shop.swap TO shop.`b-ü`",  # causes no error
+        # Swapping two tables changes their contents without causing an error in the running comparison.
+        "RENAME TABLE shop.`a-ü` TO shop.swap, shop.`b-ü` TO shop.`a-ü`, shop.swap TO shop.`b-ü`",
         "ALTER TABLE shop.orders FORCE",
-        "DROP SCHEMA aaa",  # this schema has just been read
+        "DROP SCHEMA aaa",  # The comparison has just read this schema.
     ]
 
     def run_ddl():

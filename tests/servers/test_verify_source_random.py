@@ -1,6 +1,6 @@
-"""compare=source reports no difference for random tables, schemas and accounts that were recovered correctly.
+"""Tests that `compare=source` finds no difference after a correct recovery of random tables, schemas and accounts.
 
-Each run has a new seed, which a failure prints. ``TIPHYS_SEED`` repeats its schemas.
+Each run uses a new seed, which is printed on failure. Set ``TIPHYS_SEED`` to get the same schemas again.
 """
 
 import dataclasses
@@ -53,7 +53,7 @@ def source(server):
 def add_random_objects(server, connection, schema, numbers, utc=False):
     chance = random.Random(SEED + numbers[0])
     statements = [statement for each in numbers for statement in RandomSchema(chance, each).statements()]
-    if utc:  # an applier can recompute STORED columns in another time zone, which is a real difference
+    if utc:  # Force UTC, because an applier may recompute STORED columns in another time zone and get different values.
         statements = [re.sub(r"^(SET .*time_zone = )'[^']*'", r"\1'+00:00'", each) for each in statements]
     sql(server, *statements)
     drawn = tables.drawn(tuple(query(connection, COLLATIONS)))
@@ -64,7 +64,8 @@ def add_random_objects(server, connection, schema, numbers, utc=False):
 
 def test_random_objects_from_the_backup_and_the_archive_equal_the_source(server, source, bucket, tmp_path, monkeypatch):
     print(f"TIPHYS_SEED={SEED}")
-    monkeypatch.setattr(checksums, "FIRST_ROWS", 1)  # so that even small tables have several key ranges
+    # Start with one-row ranges, so that even small tables are split into several key ranges.
+    monkeypatch.setattr(checksums, "FIRST_ROWS", 1)
     with lone_server(tmp_path, test_address(96, 64)) as scratch:
         shop, target = Archived([server], bucket), Target(scratch.address, ROOT)
         sql(server, *REGRESSIONS)
@@ -74,7 +75,8 @@ def test_random_objects_from_the_backup_and_the_archive_equal_the_source(server,
         sql(scratch, f"DROP USER {REPLICATION.user}", "SET GLOBAL event_scheduler = OFF")
         dump = S3Source(bucket, backup_prefix(name))
         restore_from(dump, target, name=name, only=[], take_gtids=True, invisible_key=True)
-        sql(scratch, SETTINGS, "SET GLOBAL innodb_strict_mode = OFF")  # as in the sessions that make the schemas
+        # Use the same settings as the sessions that create the random schemas.
+        sql(scratch, SETTINGS, "SET GLOBAL innodb_strict_mode = OFF")
         count += add_random_objects(server, source, tables.SCHEMAS[3], range(4, 8), utc=True)
         (backup,) = read_catalog(bucket).latest(shop.name, "tiphys")
         with shop.archiving():

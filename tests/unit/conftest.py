@@ -25,7 +25,7 @@ REFUSED = {
 """The forbidden Python audit events (docs.python.org/3/library/audit_events.html), with their descriptions."""
 
 _refused: list[str] | None = None
-"""The current test's violations. None between tests, when everything is allowed."""
+"""The forbidden operations that the current test has attempted. None between tests, when the guard is off."""
 
 
 def _guard(event: str, arguments: tuple[Any, ...]) -> None:

@@ -1,4 +1,4 @@
-"""Tests of the reduction of payloads, the mapping of alerts to clusters, and the mapping of alerts to runbooks."""
+"""Tests of trimming alert payloads, and of mapping alerts to clusters and runbooks."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ ALREADY_DELETED = {
     "rebuild-secondary": "mycluster-0",
     "deploy-on-old-volumes": "copy-0",
 }
-"""The pod that is already terminating when a recording begins."""
+"""For each recording, the pod that is already terminating at its start."""
 
 EXPECTED = {
     "kill-primary": ["demo-0 stopped"],
@@ -38,7 +38,7 @@ EXPECTED = {
     "scale-up": ["demo-3 deleted"],
     "verify-scratch-cluster": ["verify-demo-603559-0 deleted"],
 }
-"""The failures in each recording. The other recordings have none."""
+"""The expected failures, by recording. Recordings that are not listed have no failures."""
 
 
 def at(seconds):
@@ -46,7 +46,7 @@ def at(seconds):
 
 
 def changed(pod, fields, time="2026-12-18T00:00:00Z", exit_code=137):
-    """Return a copy of a pod with the fields of a recorded line."""
+    """Return a copy of `pod`, updated with the fields from one line of a recording."""
     pod = copy.deepcopy(pod)
     (server,) = pod["status"]["containerStatuses"]
     for key, value in fields.items():
@@ -91,7 +91,7 @@ def replay(name):
 def test_each_recorded_failure_passes_the_filter_once(name):
     failures = list(replay(name))
     assert [f"{failure.pod} {failure.change}" for failure, _ in failures] == EXPECTED.get(name, [])
-    # The step recognizes scaling and scratch clusters without a lock.
+    # Skip scaling and scratch clusters, because the step recognizes them even if no lock is held.
     if not name.startswith(("scale", "verify")):
         assert all(is_locked for _, is_locked in failures), "the drill or runbook held the lock"
 
@@ -144,7 +144,7 @@ def test_local_gateway_names_the_fields_of_a_watch_that_it_does_not_support():
 
 
 def test_local_gateway_creates_the_same_runs_as_argo_events():
-    """The file has an exit, a deletion and a forced deletion, and the runs that Argo Events 1.9.11 created for them."""
+    """Replay a recorded container exit, pod deletion and forced deletion, and compare with Argo Events 1.9.11."""
     lines = [json.loads(line) for line in (RECORDINGS.parent / "argo-events-watch.jsonl").read_text().splitlines()]
     pods, runs = {}, []
     for line in (line for line in lines if "pod" in line):

@@ -179,7 +179,8 @@ def test_list_item_is_removed_when_no_manager_applies_it() -> None:
     two = intent()
     two["spec"]["containers"].append({"name": "y", "image": "y:1"})
     first = server_side_apply(PODS, None, two, "me", False)
-    first["spec"]["containers"][1]["imagePullPolicy"] = "Always"  # A defaulted field does not keep the item.
+    # A field that was set by defaulting must not prevent the removal of the list item.
+    first["spec"]["containers"][1]["imagePullPolicy"] = "Always"
     second = server_side_apply(PODS, first, intent(), "me", False)
     assert [item["name"] for item in second["spec"]["containers"]] == ["x"]
     shared = server_side_apply(PODS, server_side_apply(PODS, None, two, "me", False), two, "other", False)

@@ -116,7 +116,7 @@ def test_truncated_file_fails_on_every_later_read(cipher: Cipher, cut: int) -> N
     with pytest.raises(DecryptionError):
         while stream.read(1 << 20):
             pass
-    # An empty result here would be mistaken for the end of the file.
+    # A further read must fail too, because an empty result would look like the end of the file.
     with pytest.raises(DecryptionError):
         stream.read(1)
 

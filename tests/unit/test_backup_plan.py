@@ -25,7 +25,7 @@ from steps.s3.bucket import ObjectNotFound, translate_errors
 
 
 def gapless(whole: IntegerRange, pieces: list[IntegerRange]) -> bool:
-    """Return whether the pieces cover the whole range without gaps or overlaps."""
+    """Return whether `pieces` cover the range `whole` without gaps or overlaps."""
     edges = [whole.low - 1, *(piece.high for piece in pieces)]
     return (
         all(piece.low == before + 1 for piece, before in zip(pieces, edges, strict=False)) and edges[-1] == whole.high

@@ -17,7 +17,7 @@ NONE = RetentionRules(0, 0, 0, 0)
 
 times = st.one_of(
     st.datetimes(datetime(2025, 10, 1), datetime(2026, 11, 21)).map(lambda at: at.replace(tzinfo=UTC)),
-    # Closely spaced times, so that a day, week or month has several backups and two can have the same time.
+    # Also draw times that are close together, so that backups often share a day, week, month or exact time.
     st.integers(0, 80).map(lambda hours: NOW - timedelta(hours=6 * hours)),
 )
 numbers = st.integers(0, 6)

@@ -1,4 +1,4 @@
-"""ResultSetReader converts MySQL packets of any size and fragmentation to the same lines as a plain Python encoder."""
+"""Tests that `ResultSetReader` produces the same lines as a simple encoder, for any packet size and fragmentation."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def test_lines_do_not_depend_on_how_the_stream_is_fragmented(seed: int) -> None:
     kinds = [rng.choice((ESCAPED, PLAIN, BASE64)) for _ in range(rng.randrange(1, 6))]
     rows = random_rows(rng, kinds, 12)
     for most in (1, 5, 60, 16_384, 65_536):
-        # Feeding single bytes is slow, so use fewer rows for it.
+        # Use fewer rows when feeding one byte at a time, which is slow.
         part = rows[:3] if most == 1 else rows
         cuts = iter(lambda most=most: rng.randint(1, most), None)
         stream, wanted = wire(part), expected(part, kinds)
@@ -156,7 +156,8 @@ def test_buffer_has_room_for_fields_that_grow_most_when_encoded(value: Value, ki
     lines, offset = ResultSetReader([kind] * columns), 0
     before = 16 * 1024
     while not lines.ended:
-        # Without TLS, a read fills all free buffer space. Use small reads until the block is almost full.
+        # Use small reads until the block is almost full, then one read of the maximum size.
+        # A read of the maximum size can occur on a connection without TLS.
         count = min(len(lines.room), len(stream) - offset, before)
         lines.room[:count] = stream[offset : offset + count]
         offset += count

@@ -50,8 +50,10 @@ def test_schedules_agree_with_croniter() -> None:
 @pytest.mark.parametrize(
     ("text", "after", "following"),
     [
-        ("30 2 * * *", "2026-03-28T12:00", "2026-03-30 02:30:00 +0200 CEST"),  # 02:30 on the 29th does not exist
-        ("30 2 * * *", "2026-10-25T00:30", "2026-10-25 02:30:00 +0100 CET"),  # the second 02:30 of that night
+        # 02:30 does not exist on the 29th, when DST starts
+        ("30 2 * * *", "2026-03-28T12:00", "2026-03-30 02:30:00 +0200 CEST"),
+        # 02:30 occurs twice when DST ends, and this is the second
+        ("30 2 * * *", "2026-10-25T00:30", "2026-10-25 02:30:00 +0100 CET"),
         ("0 0 * * *", "2026-03-28T12:00", "2026-03-29 00:00:00 +0100 CET"),
         ("0 10 * jan-feb WED", "2026-11-21T12:00", "2027-01-06 10:00:00 +0100 CET"),
         ("0 10 29 2 *", "2026-11-21T12:00", "2028-02-29 10:00:00 +0100 CET"),
@@ -72,7 +74,7 @@ def test_interval_is_aligned_to_whole_seconds() -> None:
 
 def test_exclusion_dates_use_the_calendar_time_zone() -> None:
     spec = {"schedule": "30 0 * * *", "timezone": "Europe/Berlin", "exclusionDates": ["EXDATE:20261224T120000Z"]}
-    # 00:30 of the 24th in Berlin is still the 23rd in UTC.
+    # In Berlin, 00:30 on the 24th is an excluded date, although it is still the 23rd in UTC.
     following = parse(spec).following(at("2026-12-23T12:00"))
     assert go_time(following) == "2026-12-25 00:30:00 +0100 CET"
 
@@ -150,7 +152,7 @@ def test_times_round_trip_through_the_go_format() -> None:
 
 
 def run_of(event_time: object) -> str:
-    """Return the name of the run that an event of the pack's calendar starts."""
+    """Return the name of the run that the weekly calendar event starts at `event_time`."""
     sensor = copy.deepcopy(build_sensor())
     sensor["metadata"]["namespace"] = "tiphys"
     (fired,) = trigger_workflows([sensor], "calendar", WEEKLY_GAME_DAY, {"eventTime": event_time})

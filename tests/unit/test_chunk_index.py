@@ -37,7 +37,7 @@ def entries_of(index):
 
 
 def cut(text, longest, rng):
-    """Yield a text in pieces of any length."""
+    """Yield `text` in slices of random length, each at most `longest` bytes."""
     at = 0
     while at < len(text):
         size = rng.randint(0, longest)

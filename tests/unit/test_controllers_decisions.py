@@ -93,7 +93,7 @@ def test_only_required_anti_affinity_blocks_scheduling() -> None:
     assert place(soft, NODES, everywhere, {}).node == "node-1"
     assert place(soft, NODES, everywhere[:2], {}).node == "node-3"
     assert place(pod("db-4", affinity=anti_affinity()), NODES, everywhere, {}).node is None
-    # The anti-affinity of existing pods applies too.
+    # The scheduler also respects the anti-affinity rules of pods that are already running.
     strict = [pod("db-0", "node-1", affinity=anti_affinity())]
     assert "existing pods anti-affinity" in place(pod("db-1"), NODES[:1], strict, {}).message
 
@@ -364,7 +364,7 @@ def test_variables_in_commands_expand_as_in_kubernetes() -> None:
 
 
 def job_pods(*phases):
-    """Return pods of a Job that ended a minute apart, the last one at 12:00."""
+    """Return the pods of a Job. They ended one minute apart, and the last ended at 12:00."""
     pods = []
     for ago, ending in enumerate(reversed(phases)):
         item = pod(f"job-{ago}", phase=ending)

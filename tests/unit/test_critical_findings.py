@@ -1,4 +1,4 @@
-"""The output critical-findings is valid JSON of bounded size, and names as many clusters as possible."""
+"""Tests that the `critical-findings` output is valid JSON of bounded size and lists as many clusters as possible."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests that the reference matches the templates, and the links, commands and parameters in the docs exist."""
+"""Tests that the reference matches the templates, and that the docs' links, commands and parameters are valid."""
 
 import ast
 import re
@@ -95,7 +95,7 @@ def test_every_log_event_is_listed_with_its_level() -> None:
 
 
 def exists(link: str, origin: Path) -> bool:
-    """Return whether the file and the heading of a link in the file `origin` exist."""
+    """Return whether a link in the file `origin` points to an existing file and heading."""
     name, _, anchor = link.partition("#")
     target = origin.parent / name if name else origin
     if not anchor or not target.exists():
@@ -154,7 +154,7 @@ def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
         if words[0] not in {"submit", "trigger"} or len(words) < 2 or not words[1][0].islower():
             continue
         if (page.name, words[1]) == ("python-api.md", "analyze-tables"):
-            continue  # The page defines this runbook itself, so it has no manifest.
+            continue  # The page itself defines this example runbook, so there is no manifest for it.
         manifest = (PROJECT / "manifests" / "base" / "workflows" / f"{words[1]}.yaml").read_text()
         arguments = yaml.load(manifest, yaml.CSafeLoader)["spec"].get("arguments", {})
         known = {parameter["name"]: parameter for parameter in arguments.get("parameters", [])}

@@ -28,7 +28,7 @@ CONTEXT = FaultContext(cast(Kube, None), "demo", Credentials("", ""), "run-1")
 
 
 class FailsToStopOnce(Fault):
-    """A fault with a duration whose first stop fails."""
+    """A long-running fault whose `stop` fails on the first call."""
 
     name = "stubborn"
     has_duration = True
@@ -69,7 +69,7 @@ OPERATOR_POD = replace(story.measurement().target, grace_seconds=120)
 
 @pytest.mark.parametrize(
     ("fault", "also", "longest_seen"),
-    # Times to full recovery, measured with Oracle's operator 9.1.0-2.2.2.
+    # The numbers are the longest recovery times, in seconds, measured with Oracle's operator 9.1.0-2.2.2.
     [("delete-pod", (), 185.0), ("restart-container", (), 170.0), ("quorum-loss", (OPERATOR_POD,), 190.0)],
 )
 def test_recovery_timeout_depends_on_the_fault_and_grace_period(

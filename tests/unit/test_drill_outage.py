@@ -67,7 +67,7 @@ def test_outage_requires_allow_outage_and_is_named_in_the_plan(name: str) -> Non
 
 
 def target(kept: str = "") -> Target:
-    """Return a target that includes every server except `kept`. The primary is uuid-a."""
+    """Return a fault target that covers every server except `kept`. The primary is `uuid-a`."""
     hit = [
         Target(pod, server, PodSample(0.0, pod, f"uid-{pod}", True, 0, f"c-{pod}"), -100.0)
         for server, pod in story.PODS.items()
@@ -77,7 +77,7 @@ def target(kept: str = "") -> Target:
 
 
 def samples(kept: str, successor: str) -> list[MemberSample]:
-    """Return member samples. Killed servers restart 3 s after the fault and stay out of the group until 15 s."""
+    """Return member samples in which the killed servers restart 3 s after the fault and rejoin at 15 s."""
     result = []
     for step in range(260):
         at = step * 0.1

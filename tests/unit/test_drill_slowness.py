@@ -20,7 +20,7 @@ FAULT, END = 10.0, 40.0
 
 
 def client(*pieces: tuple[float, float, float], outcome: Outcome = Outcome.ACKNOWLEDGED) -> list[Attempt]:
-    """Return consecutive attempts. Each piece is (start, end, latency), in seconds."""
+    """Return a client's consecutive attempts. Each argument describes a period as (start, end, latency), in seconds."""
     attempts: list[Attempt] = []
     for start, end, latency in pieces:
         at = start

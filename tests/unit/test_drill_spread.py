@@ -1,4 +1,4 @@
-"""Tests of choosing and moving members that share a node after a drain."""
+"""Tests of moving members apart when a drain has left several on the same node."""
 
 from __future__ import annotations
 

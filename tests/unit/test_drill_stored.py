@@ -83,7 +83,7 @@ def test_report_has_the_stored_keys_and_numbers() -> None:
     assert paths(stored) - paths(report) == set()
     for name in ("numbers", "lost", "copies", "parameters", "verdict"):
         assert report[name] == stored[name], name
-    # Titles are display text, which may change between releases.
+    # Ignore the titles, which are display text and may change between releases.
     untitled = [[phase | {"title": ""} for phase in source["phases"]] for source in (report, stored)]
     assert untitled[0] == untitled[1]
     assert [event["key"] for event in report["timeline"]] == [event["key"] for event in stored["timeline"]]

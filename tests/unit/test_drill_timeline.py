@@ -103,7 +103,7 @@ def test_crash_is_proven_by_a_new_process_and_a_member_that_left() -> None:
 
 
 def in_back_off(ended: str, last: str = "c1", restarts: int = 3) -> dict[str, object]:
-    """Return a pod in CrashLoopBackOff. `ended` is the terminated container's ID, and `last` is the current ID."""
+    """Return a pod in CrashLoopBackOff. `ended` is the container ID in `lastState`, and `last` is the current one."""
     status = {
         "name": "mysql",
         "containerID": last,
@@ -202,7 +202,7 @@ def test_error_is_classified_as_refused_or_in_doubt() -> None:
     assert outcome_of_error(2013, sent=True, from_server=False) is Outcome.IN_DOUBT
     assert outcome_of_error(1290, sent=True, from_server=True) is Outcome.REFUSED
     assert outcome_of_error(1290, sent=True, from_server=False) is Outcome.IN_DOUBT
-    # The primary rolled back, but may already have sent the transaction to the others.
+    # Error 3100: the primary rolled back, but may already have sent the transaction to the other members.
     assert outcome_of_error(3100, sent=True, from_server=True) is Outcome.IN_DOUBT
 
 

@@ -15,7 +15,7 @@ from steps.workload.http_clients import ANSWER_SECONDS, Request, refusal, unstea
 
 
 async def test_request_timeout_is_not_rounded_up() -> None:
-    """By default, aiohttp rounds up timeouts of 5 s or more. Requests then timed out after as much as 5.96 s."""
+    """By default, aiohttp rounds up timeouts of 5 s or more, which let requests run for up to 5.96 s."""
     async with http_clients._session(AppEndpoint("http://shop/"), ANSWER_SECONDS) as session:
         assert session.timeout.total == ANSWER_SECONDS < session.timeout.ceil_threshold
 

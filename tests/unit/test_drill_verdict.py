@@ -225,7 +225,7 @@ def test_advice_explains_the_delay_beyond_the_expel_timeout() -> None:
 
 
 def test_advice_blames_the_backlog_while_the_new_primary_is_read_only() -> None:
-    """The new primary is elected at the expulsion and becomes writable 3 s later, while a client waits."""
+    """The new primary is elected as soon as the old one is expelled, but clients wait 3 s until it is writable."""
     writes_at = story.EXPELLED_AT + 3
     settings = {"group_replication_consistency": "BEFORE_ON_PRIMARY_FAILOVER", "replica_parallel_workers": "4"}
     m = measurement(settings=settings)

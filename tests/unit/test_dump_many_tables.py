@@ -38,7 +38,10 @@ def calls(work: Callable[[], Any]) -> int:
 
 
 def assert_linear(work: Callable[[int], Callable[[], Any]]) -> None:
-    """Assert that twice the tables take about twice the calls. `work` sets up and returns the function to count."""
+    """Assert that doubling the number of tables roughly doubles the number of function calls.
+
+    `work` takes a number of tables, does the setup, and returns the function to measure.
+    """
     few, many = (calls(work(tables)) for tables in (FEW, 2 * FEW))
     assert few > FEW
     assert many < 2.2 * few

@@ -1,4 +1,7 @@
-"""Argo's executor reports a step's outputs with the pod's own account, and loses them if it is not allowed to."""
+"""Tests that the accounts of step pods have the executor role.
+
+Argo's executor reports a step's outputs with the pod's own account. Without the role, the outputs are lost.
+"""
 
 from pathlib import Path
 

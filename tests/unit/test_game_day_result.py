@@ -133,7 +133,7 @@ def test_lasting_regression_is_reported_until_the_median_catches_up() -> None:
 
 
 def test_drill_whose_workflow_failed_after_its_report_fails() -> None:
-    """For example, the undo can fail after the report has been written with the verdict PASS."""
+    """A workflow can fail in its undo step after the report has been written with the verdict PASS."""
     stored = state(TWO)
     stored.children[1].phase, stored.children[1].message = "Failed", "drill-undo: no primary"
     found = evaluate(stored, {1: report(1, "switchover"), 2: report(2, "crash")}, {}, GameDayOptions())
@@ -253,7 +253,7 @@ def test_page_shows_drills_scores_and_trends_and_escapes_input() -> None:
     text = page.render(found, frozenset({1}))
     assert script not in text and "&lt;script&gt;" in text
     assert 'href="drills/01-switchover.html"' in text and "drills/02-crash.html" not in text
-    # Two charts of seven runs each, for wide and narrow screens.
+    # The chart shows six earlier runs and this run. It is rendered twice, for wide and for narrow screens.
     assert len(re.findall(r'class="earlier v-PASS"', text)) == 12 and len(re.findall(r'class="mine v-PASS"', text)) == 2
     assert "this run: 9.50 s" in text and f"a score of {found.score}" in text
     for line in (line for item in found.drills for line in item.lines):

@@ -43,7 +43,7 @@ def test_unsafe_global_is_unavailable(name: str) -> None:
 
 
 def test_loadstring_accepts_source_and_rejects_bytecode() -> None:
-    # A script cannot create bytecode without string.dump, but an event could contain some.
+    # Scripts cannot create bytecode without `string.dump`, but they could load bytecode from an event's payload.
     assert run("local chunk, why = loadstring('\\27Lua') return why", {}).value == (
         "loadstring: expected Lua source code"
     )

@@ -39,7 +39,7 @@ async def test_accepted_event_is_on_disk_until_its_workflow_is_created(tmp_path:
     path = tmp_path / "events.sqlite"
     store = Store(path)
     names = [(await store.accept(workflow(f"c{n}"))).name for n in range(3)]
-    # Another connection sees it now, so it was committed when accept returned.
+    # Read through a second connection, to prove that `accept` committed the events before it returned.
     with sqlite3.connect(path) as other:
         assert [row[0] for row in other.execute("SELECT name FROM accepted ORDER BY id")] == names
     other.close()

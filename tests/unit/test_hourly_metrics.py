@@ -1,4 +1,4 @@
-"""The rendered hourly check passes each cluster's values to a node that emits metrics, and starts only one pod."""
+"""Tests that the hourly check emits metrics for every cluster while starting only one pod."""
 
 from __future__ import annotations
 

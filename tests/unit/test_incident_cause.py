@@ -1,4 +1,4 @@
-"""Tests of the likely cause, on logs of real servers and on recordings of Oracle's operator."""
+"""Tests of determining an incident's likely cause, from real server logs and recordings of Oracle's operator."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_newest_fault_of_real_servers_is_the_cause(recording: str, kind: str, po
         ("delete-primary-pod", 20, PODS, "pod-deleted", ("demo-2",)),
         ("delete-primary-pod", 120, PODS[:2], "pod-deleted", ("demo-2",)),
         ("drain-node-of-primary", 30, PODS[1:], "evicted", ("demo-0",)),
-        # Probes fail after these faults, but the kubelet kills nothing. The recordings have no exit codes.
+        # The cause is unknown: probes fail, but the kubelet kills nothing, and the recordings have no exit codes.
         ("kill-primary", 40, PODS[1:], "unknown", ("demo-0",)),
         ("restart-primary-container", 60, SURVIVORS, "unknown", ("demo-1",)),
         ("kill-two-of-three", 50, (), "unknown", PODS),

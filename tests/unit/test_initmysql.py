@@ -1,4 +1,4 @@
-"""Tests of the options with which the stand-in initializes a data directory."""
+"""Tests of the options that the `initmysql` stand-in uses to initialize a data directory."""
 
 from tiphys.local.containers.initmysql import initial_settings
 

@@ -129,7 +129,7 @@ def test_webhook_tls_applies_to_every_endpoint_and_the_ingress(ingress: str) -> 
 
 
 def containers(item: Object) -> list[Object]:
-    """Return the containers that an object of the pack describes."""
+    """Return the container specs in a Kubernetes object from the Tiphys manifests."""
     spec = item["spec"].get("workflowSpec", item["spec"])
     if item["kind"] == "EventBus":
         return [value for key, value in spec["jetstream"].items() if key.lower().endswith("containertemplate")]

@@ -35,7 +35,7 @@ def config_map(owners: dict[str, list[str]], **data: str) -> Object:
 
 
 def test_applyset_id_matches_kubectl() -> None:
-    # This parent is from kubectl's own tests.
+    # The parent object and its expected ID come from kubectl's own tests.
     assert applyset.set_id("test", "my-set", "Secret") == "applyset-0eFHV8ySqp7XoShsGvyWFQD3s96yqwHmzc4e0HR1dsY-v1"
     assert applyset.set_id("other") != applyset.set_id("tiphys")
 

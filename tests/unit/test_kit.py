@@ -32,7 +32,7 @@ def containers():
 
 
 def stored(schedule, **labels):
-    """Return a CronWorkflow as the API server has it, created before the simulated days."""
+    """Return a CronWorkflow with the metadata that the API server adds, dated before the first simulated day."""
     schedule = copy.deepcopy(schedule)
     schedule["metadata"] |= {"uid": "uid", "creationTimestamp": format_time(SUNDAY - timedelta(seconds=1))}
     schedule["metadata"]["labels"] |= labels

@@ -29,7 +29,7 @@ def test_pod_that_is_being_deleted_is_not_ready() -> None:
 
 
 def test_abandoned_pod_is_distinguished_from_a_terminating_pod() -> None:
-    """Oracle's operator left a drained primary in this state, with terminated containers and its finalizer."""
+    """Oracle's operator once left a drained primary pod with exited containers and its finalizer still set."""
     meta = {
         "name": "demo-1",
         "namespace": "shop",

@@ -75,12 +75,12 @@ def test_absent_output_causes_no_metrics_error() -> None:
         kind = each.get("gauge") or each["counter"]
         for text in (kind["value"], each.get("when", ""), *(label["value"] for label in each["labels"])):
             if "{{" in text and text not in always:
-                # `status` is set only when the run ends.
-                # Before that, Argo would treat an absent output as an empty string.
+                # Each expression must check `status`, which is set only when the run ends.
+                # While the run is in progress, Argo would treat a missing output as an empty string.
                 assert re.fullmatch(r"\{\{=status (==|!=) '' [^{}]+\}\}", text), text
         found = RESULT.findall(kind["value"])
         assert all(f"'{result}'" in each["when"] for result in found), "an empty string must not be used as a number"
-        # The verdict label must never be empty.
+        # A metric with a `verdict` label needs a `when` condition, so that the label is never empty.
         assert "when" in each or "verdict" not in {label["key"] for label in each["labels"]}
 
 
@@ -122,7 +122,7 @@ def queried_labels(expressions: list[str]) -> dict[str, set[str]]:
         matches = NAME.findall(expression)
         assert len(matches) == expression.count(PREFIX), expression
         grouped = {label for group in re.findall(r"by \((.*?)\)", expression) for label in group.split(", ")}
-        # An expression that joins several metrics groups each by its own labels, but one of them must have each label.
+        # In an expression that joins several metrics, each grouping label must exist on at least one of them.
         assert grouped <= {label for name, _ in matches for label in labels()[name]}, expression
         for name, selector in matches:
             selected = {part.split("=")[0].rstrip("!") for part in selector.split(", ") if part}

@@ -11,7 +11,7 @@ import tiphys
 
 TABLES = [Path(package.__file__).with_name("moved.txt") for package in (steps, tiphys)]
 LINES = [line.split() for table in TABLES for line in table.read_text().splitlines() if not line.startswith("#")]
-# test_released_api.py covers members and calls.
+# Only modules and top-level names are tested here. test_released_api.py covers class members and calls.
 PATHS = [(old, new) for old, new in LINES if not set(old.partition(":")[2]) & set(".(")]
 
 
@@ -33,7 +33,8 @@ def test_old_import_path_resolves_to_the_new_one(old, new):
         ]
     )
     for attribute in public:
-        if attribute not in vars(module):  # The old path may now be a different module with its own names.
+        # Skip names that are defined at the old path, which may now be a different module.
+        if attribute not in vars(module):
             with pytest.warns(DeprecationWarning, match="has moved to"):
                 assert getattr(module, attribute) is getattr(target, new_name or attribute)
 

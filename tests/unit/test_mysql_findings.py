@@ -74,7 +74,7 @@ def test_lost_quorum_is_critical_and_names_unreachable_members() -> None:
 
 
 def test_too_many_connections_is_not_reported_as_lost_quorum() -> None:
-    error = "DatabaseError: 1040: Too many connections"  # The format in which read_views records the error.
+    error = "DatabaseError: 1040: Too many connections"  # This is the format in which `read_views` records the error.
     silent = {"demo-0": error, "demo-1": error, "demo-2": "InterfaceError: 2003: port 10400"}
     full = replace(GOOD, topology=Topology("demo", 3, unreachable=silent), writes=Route(), reads=Route())
     found = bad(full)["quorum"]
@@ -170,9 +170,9 @@ NOW = datetime(2026, 11, 21, tzinfo=UTC)
 
 
 def protected(*hours: float, days: float = 90, proven: float | None = 100, **labels: str) -> dict[str, Finding]:
-    """Return the backup findings for a cluster that is `days` old and has backups with ages of `hours`.
+    """Return the backup findings for a cluster that is `days` old. `hours` are the ages of its backups.
 
-    `proven` is the age of the verification in hours. A negative value means that it failed.
+    `proven` is the age of the verification in hours. A negative value means that the verification failed.
     """
     found = []
     for number, age in enumerate(hours):

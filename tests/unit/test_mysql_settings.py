@@ -112,7 +112,7 @@ def test_loose_prefix_is_kept_and_added_for_plugin_variables() -> None:
     assert config_as_in_spec(files)[0].config_map == "[mysqld]\nback_log=9\nloose_thread_pool_size=8\n"
     files = StoredConfig(files.mycnf, "[mysqld]\nloose-thread-pool-size=4\nback_log=9\n")
     assert config_as_in_spec(files)[0].config_map == files.mycnf
-    # A new pod's server starts before its plugins are installed.
+    # Plugin variables need the `loose_` prefix, because a new pod's server starts before its plugins are installed.
     wanted = parse("group_replication_member_weight=60")
     assert (
         config_with_settings(StoredConfig(None, ""), wanted).config_map

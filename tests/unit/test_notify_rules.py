@@ -23,7 +23,7 @@ FORM = {
 
 
 class Namespace:
-    """Applies the rules to a state that is stored between the calls."""
+    """Runs the notification rules, saving and reloading their state between calls."""
 
     def __init__(self, **settings):
         self.settings, self.text, self.messages = Settings(created=stamp(START), **settings), "", []

@@ -39,7 +39,7 @@ def strict(**properties: Any) -> dict[str, Any]:
 TEXT = {"type": "string"}
 S3 = {**strict(bucketName=TEXT, config=TEXT, endpoint=TEXT, prefix=TEXT, profile=TEXT)}
 STORAGE = strict(s3={**S3, "required": ["bucketName", "config"]})
-# The operator reads the name of an inline profile, although its schema accepts it only as an unknown field.
+# The operator reads `name` from an inline profile, although its schema does not declare that field.
 PROFILE = {
     **strict(name=TEXT, dumpInstance=strict(dumpOptions={"type": "object"}, storage=STORAGE)),
     "required": ["name", "dumpInstance"],
@@ -53,7 +53,7 @@ MYSQL_BACKUP = strict(
         "required": ["clusterName"],
     },
 )
-"""The subset of operator 9.1.0-2.2.2's fields that Tiphys uses."""
+"""The fields of Oracle's operator 9.1.0-2.2.2 that Tiphys uses."""
 
 
 def new_object(workflow: str = "run-1", **environment: str) -> dict[str, Any]:

@@ -150,7 +150,8 @@ def test_server_identity_overrides_the_cluster_settings(tmp_path: Path) -> None:
     own = text.partition(f"!includedir {tmp_path / 'conf.d'}")[2]
     for line in ("server_id=1001", "bind_address=127.71.2.3", "report_host=127.71.2.3", f"pid_file={run / 'p'}"):
         assert line in own
-    assert "innodb_buffer_pool_size=128M" not in own  # spec.mycnf can override it
+    # This default must not be in the final section, where it would override `spec.mycnf`.
+    assert "innodb_buffer_pool_size=128M" not in own
     assert "innodb_buffer_pool_size=128M" in text
 
 
@@ -165,7 +166,7 @@ def test_router_configuration_contains_no_password() -> None:
 def test_router_section_names_are_valid_for_any_cluster_name() -> None:
     text = configuration("my-shop-r1", 7, "127.71.1.9", "my-shop", "mysqlrouter", Path("/run/r"), None)
     sections = [line for line in text.splitlines() if line.startswith("[")]
-    # MySQL Router exits if a section name contains other characters.
+    # MySQL Router exits if a section name has any characters other than letters, digits and underscores.
     assert len(sections) == 5 and all(re.fullmatch(r"\[\w+(:\w+)?\]", line) for line in sections), sections
     assert "\nmetadata_cluster=my-shop\n" in text and "metadata-cache://my-shop/?role=PRIMARY\n" in text
 

@@ -18,7 +18,7 @@ from tiphys.local.process.settings import Settings
 
 
 class ManualMonitor(GroupMonitor):
-    """A GroupMonitor with a clock that the test sets."""
+    """A `GroupMonitor` with a clock that the test controls."""
 
     def __init__(self) -> None:
         self.time = 0.0

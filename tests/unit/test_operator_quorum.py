@@ -81,7 +81,7 @@ def test_clearing_force_members_is_retried_while_the_server_is_busy(monkeypatch:
     assert calls == [group.NOBODY_FORCED] * 3
 
 
-# Rejoining members, and groups that keep rejecting them
+# Tests of rejoining members, and of groups that keep rejecting them.
 
 HALF = [member(0, inside(0, peers(0, m0="ONLINE"))), member(1, outside(1)), member(2, outside(2))]
 
@@ -91,7 +91,7 @@ def diagnosis_of(members: list[Member]) -> Diagnosis:
 
 
 class ManualAttempts(RejoinAttempts):
-    """RejoinAttempts with a clock that the test sets."""
+    """`RejoinAttempts` with a clock that the test controls."""
 
     def __init__(self) -> None:
         self.time = 0.0

@@ -1,4 +1,4 @@
-"""Tests of the rendered templates under the defaults and restrictions of an externally managed Argo controller."""
+"""Tests of the rendered templates on a shared Argo controller that imposes its own defaults and restrictions."""
 
 from functools import cache
 from pathlib import Path
@@ -18,7 +18,7 @@ from tiphys.runs.nodes import pod_name, rows
 MANIFESTS = Path(__file__).parents[2] / "manifests/base"
 YEAR = 365 * 86400
 RETRY = {"limit": 2, "retryPolicy": "Always"}
-# Argo Workflows 4.1.2, allowedUserOverrideFields in workflow/util/merge.go.
+# Taken from `allowedUserOverrideFields` in workflow/util/merge.go of Argo Workflows 4.1.2.
 ALLOWED_IF_STRICT = {
     *("arguments", "entrypoint", "shutdown", "suspend", "activeDeadlineSeconds", "priority", "ttlStrategy", "podGC"),
     *("volumeClaimGC", "archiveLogs", "workflowMetadata", "workflowTemplateRef", "metrics", "artifactGC"),
@@ -32,7 +32,7 @@ def manifests(kind):
 
 
 def play(template, ends, defaults=None, **values):
-    """Run a template with a controller's templateDefaults. `ends` maps each step to the result of its pods."""
+    """Run a template with a controller's `templateDefaults`. `ends` maps each step to the result of its pods."""
     world = World(limits={"tiphys/ConfigMap/tiphys-settings/max-concurrent-runs": 4})
     world.manifests = list(manifests("WorkflowTemplate").values())
     parameters = [{"name": name, "value": value} for name, value in {"cluster": "demo", **values}.items()]
@@ -59,7 +59,7 @@ def test_a_template_inherits_no_retry_and_no_deadline(name):
         if "container" in template:
             assert template["timeout"] and template["activeDeadlineSeconds"] > YEAR
         if template["name"] == spec.get("onExit"):
-            # Seen on Argo 4.1.2: with any strategy here, a Stop marks the handler's steps as failed.
+            # On Argo 4.1.2, Stop marks the exit handler's steps as failed if the handler has any `retryStrategy`.
             assert "retryStrategy" not in template
         elif "suspend" not in template:
             strategy = template["retryStrategy"]

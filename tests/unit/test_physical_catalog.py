@@ -1,4 +1,4 @@
-"""Retention, schedules and protocol details of physical backups."""
+"""Tests of physical backups: retention, weekly schedules and details of the clone protocol."""
 
 import struct
 from datetime import UTC, datetime, timedelta

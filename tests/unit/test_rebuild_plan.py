@@ -25,10 +25,10 @@ STATES = {"P": "ONLINE", "S": "ONLINE", "R": "RECOVERING", "U": "UNREACHABLE", "
 
 
 def facts(servers: str, **fields: Any) -> Facts:
-    """Return the facts for rebuilding the last server.
+    """Return the facts for rebuilding the last of `servers`, which has one letter per server.
 
-    Each letter is a server. In the group: Primary, Secondary, Recovering, Unreachable, or a secondary that is silent
-    (s). Outside it: Offline or Down.
+    Group members are `P` (primary), `S` (secondary), `R` (recovering), `U` (unreachable) or `s` (a secondary that does
+    not answer). Servers outside the group are `O` (offline) or `D` (down).
     """
     pods = {f"db-{number}": letter for number, letter in enumerate(servers)}
     group = tuple(

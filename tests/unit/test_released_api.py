@@ -23,7 +23,7 @@ quietly = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 
 class Entered(BaseException):
-    """Ends a call before the body of the function runs."""
+    """Raised to abort a call just before the function's body runs."""
 
 
 def rows(file):
@@ -50,7 +50,7 @@ def has_member(cls, name):
 
 
 def accepted_arguments(function, arguments, keywords):
-    """Run a function up to its first line, and return the arguments that it or its adapter received, by name."""
+    """Call a function, but abort on entry. Return the arguments that it or its compatibility adapter received."""
     target = inspect.unwrap(function).__code__
     received = {}
 
@@ -74,13 +74,16 @@ def accepted_arguments(function, arguments, keywords):
 
 
 def is_adapter(frame):
-    # The adapters in `defaults` pass the arguments on unread, so the call can continue into the function.
+    # Exclude the adapters in `defaults`. They only forward their arguments, so the call can reach the function.
     module = frame.f_globals["__name__"]
     return ".compat." in module and not module.endswith(".defaults") and "current" in frame.f_locals
 
 
 def call_problem(value, parameters):
-    """Return why a released call no longer works, or None. Each argument is its own parameter's name."""
+    """Return why a call with a released signature no longer works, or None if it works.
+
+    The test call passes each parameter's name as its value.
+    """
     function = function_of(value) or getattr(value, "__init__", None)
     if not inspect.isfunction(function):
         return "is not a Python function"
@@ -149,7 +152,7 @@ def test_every_old_keyword_warns_and_is_not_a_current_parameter():
     for place, old, new in KEYWORDS:
         function = resolve_name(place)
         assert inspect.signature(function).parameters.keys() & {old, new} == {new}, place
-        # The unknown keyword keeps the function from running.
+        # Also pass an unknown keyword, so that the call fails before the function runs.
         with pytest.warns(DeprecationWarning, match=new), pytest.raises(TypeError, match="'unknown'"):
             function(**{old: None}, unknown=None)
 

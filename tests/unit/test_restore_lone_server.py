@@ -1,4 +1,4 @@
-"""Tests of when the first server of a new cluster counts as its only server."""
+"""Tests of when the first server of a new cluster is treated as its only server."""
 
 from datetime import UTC, datetime
 from types import SimpleNamespace

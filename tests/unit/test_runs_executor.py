@@ -10,7 +10,8 @@ from test_runs_views import run
 from tiphys.runs.log_lines import error_in, without_executor
 from tiphys.runs.logs import print_logs
 
-# Argo Workflows 3.7.9 (logrus) and 4.1.2 (slog), as `text` and as `json`: cmd/argoexec/commands/emissary.go.
+# Log lines of the Argo executor 3.7.9 (logrus) and 4.1.2 (slog), in the `text` and `json` formats.
+# The messages come from cmd/argoexec/commands/emissary.go in Argo Workflows.
 EXECUTOR = [
     'time="2026-11-21T12:00:00.000Z" level=info msg="capturing logs" argo=true',
     'time="2026-11-21T12:00:00.000Z" level=info msg="/tmp/outputs/a -> /var/run/argo/outputs/a" argo=true',

@@ -1,4 +1,4 @@
-"""Multipart uploads use parts of equal size, except for a shorter last part, as the strictest servers require."""
+"""All parts of a multipart upload except the last must have the same size, which some S3 servers require."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_too_many_parts_error_suggests_analyze_table(bucket: Bucket, monkeypatch
 
 
 def test_encrypted_last_chunk_has_the_right_name_without_a_known_row_count(bucket: Bucket) -> None:
-    """A file's name is authenticated with its content, and the last chunk has a special name."""
+    """The last chunk has a special file name, and encryption authenticates the name together with the content."""
     cipher = Cipher.new(Keyring(Key.parse("k" * 43 + "=", "")), "demo-1")
     writer = BackupWriter(bucket, "b/", lambda _: None, cipher)
     rows = [os.urandom(50_000).replace(b"\n", b"x") + b"\n" for _ in range(40)]

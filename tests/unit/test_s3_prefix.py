@@ -1,4 +1,4 @@
-"""Tests of the setting s3-prefix, in the steps and in the keys of Argo's artifacts."""
+"""Tests of how the `s3-prefix` setting affects the steps and the keys of Argo's artifacts."""
 
 import json
 from pathlib import Path

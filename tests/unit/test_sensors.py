@@ -58,7 +58,7 @@ def event(body: Any, key: str | None = None) -> dict[str, Any]:
 
 
 def started(runbook: Runbook, body: Any, key: str | None = None) -> dict[str, Any]:
-    """Return the Workflow that a body starts."""
+    """Return the Workflow that a webhook request with this body starts."""
     (fired,) = trigger_workflows([SENSOR], "runbooks", runbook.name, event(body, key))
     return fired.workflow
 
@@ -230,7 +230,10 @@ def test_dead_letter_matches_only_its_own_run(runbook: Runbook) -> None:
 
 
 def test_sensor_spec_fits_in_an_environment_variable() -> None:
-    """Argo Events passes the spec in one variable, which Linux limits to 128 KiB and the kubelet expands."""
+    """Argo Events passes the spec in one environment variable, which Linux limits to 128 KiB.
+
+    The kubelet also expands `$(` and `$$` in environment variables, so these must not occur.
+    """
     wanted = build_sensor()
     whole = {"metadata": {"name": "runbooks", "namespace": "tiphys"}, "spec": wanted["spec"], "status": {}}
     in_go = json.dumps(whole, separators=(",", ":")).replace("<", "\\u003c").replace(">", "\\u003e")

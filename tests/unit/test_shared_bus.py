@@ -127,7 +127,7 @@ def test_watch_can_only_read_the_pods_of_its_team(moved: list[Object]) -> None:
 @pytest.mark.parametrize("ingress", ["ingress-nginx", "ingress-alb"])
 def test_every_reference_in_the_shared_namespace_names_the_team(ingress: str) -> None:
     objects = shared(move_to_shared_bus(load("shop", (*OVERLAYS[:-1], ingress)), "shop", "bus"))
-    # The label of a run from GitHub has the value "github" too, so Sensors are checked by their own tests.
+    # Skip Sensors, which have their own tests. They contain "github" as a label value, which would match below.
     specs = [item.get("spec") for item in objects if item["kind"] != "Sensor"]
     names = {text for text in strings(specs) if re.match(r"tiphys-|runbooks|github|calendar", text)}
     endings = {"runbooks", "runbooks-eventsource-svc", "github", "calendar", "webhook", "webhook-tls"}
@@ -156,7 +156,7 @@ def test_sensors_fit_in_one_environment_variable_with_the_longest_names() -> Non
     longest = "a" * 63
     options = pack.InstallOptions(("github",), repository="acme/db", instance_id=longest)
     for sensor in of_kind(move_to_shared_bus(pack.load(options, longest).objects, longest, "b" * 63), "Sensor"):
-        # Argo Events adds a few empty fields to each trigger.
+        # Leave a margin below 128 KiB, because Argo Events adds a few empty fields to each trigger.
         assert len(base64.b64encode(json.dumps(sensor, separators=(",", ":")).encode())) < 124 * 1024
 
 

@@ -15,7 +15,7 @@ HINT = re.compile(r"step drill-undo\b.{0,250}", re.DOTALL)
 
 
 def hints() -> list[str]:
-    """Return each mention of the command in the steps' source, with the 250 characters that follow."""
+    """Return each mention of `step drill-undo` in the source of the steps, with the 250 characters that follow it."""
     return [hint for path in sorted(ROOT.rglob("*.py")) for hint in HINT.findall(path.read_text("utf-8"))]
 
 

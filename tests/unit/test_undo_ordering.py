@@ -1,4 +1,4 @@
-"""The order in which undo-transaction applies changes that depend on each other."""
+"""Tests of the order in which undo-transaction applies changes that depend on each other."""
 
 import random
 from contextlib import closing

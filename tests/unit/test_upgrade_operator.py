@@ -1,4 +1,4 @@
-"""Tests of detecting the operator's version, and the upgrades that it rules out."""
+"""Tests of detecting the operator's version and refusing upgrades that this version does not support."""
 
 from __future__ import annotations
 

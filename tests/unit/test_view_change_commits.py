@@ -1,4 +1,4 @@
-"""MySQL 8.0.33 logs a view change under the same GTID, but with different commit times, on different members."""
+"""Tests of view changes in MySQL 8.0.33, which members log under the same GTID but with different commit times."""
 
 from datetime import UTC, datetime
 
