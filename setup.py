@@ -15,9 +15,9 @@ class WithManifests(build_py):
     """Builds the package with a copy of manifests/ in tiphys/manifests/."""
 
     def run(self) -> None:
-        """Build the package and copy the manifests into it. An editable install reads them from the checkout."""
+        """Build the package and copy the manifests into it, unless this is an editable install."""
         super().run()
-        # The build context of the step image has no manifests folder.
+        # Skip the copy if the manifests folder is missing, as it is when the step image is built.
         if not self.editable_mode and MANIFESTS.is_dir():
             shutil.copytree(MANIFESTS, Path(self.build_lib) / "tiphys" / "manifests", dirs_exist_ok=True)
 

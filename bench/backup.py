@@ -46,9 +46,9 @@ from tiphys.local.mysql import packages as mysql_packages
 
 ADDRESS = f"127.82.{os.getpid() % 250 + 1}.9"
 CUT = [table for table in TABLES if table != "departments"]
-"""Tables whose key begins with emp_no."""
+"""Tables that can be split by `emp_no`, which is the first column of their primary key."""
 FILLED = 1_000_000
-"""Number of rows that load-sample-data generates. The server copies them to create the rest, which is faster."""
+"""Number of rows to generate with `load-sample-data`. Further rows are copied on the server, which is faster."""
 
 
 def client(program: str, *words: str) -> tuple[list[str], dict[str, str]]:
@@ -71,11 +71,11 @@ def floor(middle: int) -> None:
         reader.stdin.close()
         readers.append(reader)
     if any(reader.wait() for reader in readers):
-        raise click.ClickException("a mysql client failed while measuring the floor")
+        raise click.ClickException("a mysql client failed during the baseline measurement")
 
 
 def mysqldump(s3: Any) -> None:
-    """Dump, compress and upload with the standard tools."""
+    """Dump the schema with mysqldump, compress it with zstd and upload it to S3."""
     command, environment = client("mysqldump", "--single-transaction", "--set-gtid-purged=OFF", "--databases", SCHEMA)
     dump = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE)
     zstd = subprocess.Popen(["zstd", "-1", "-q", "-c"], stdin=dump.stdout, stdout=subprocess.PIPE)
@@ -118,7 +118,7 @@ class Ours:
 
 
 def child(address: str, parallel: int, memory: int) -> None:
-    """Run in the child process: report readiness, wait for a line on stdin, back up and print the measurements."""
+    """Entry point of the child process. Report readiness, wait for a line on stdin, back up and print the figures."""
     topology = alone(address)
     selection = Selection((SCHEMA,), exclude_users=("*",))
     bucket = Bucket.from_environment(connections=parallel + 4)
@@ -137,7 +137,8 @@ def child(address: str, parallel: int, memory: int) -> None:
 def processors(without: int) -> float:
     """Return the CPU seconds used so far by this process, its servers and its finished clients.
 
-    The backup process `without` is excluded. It reports its own CPU time, so that its imports are not counted.
+    `without` is the PID of the backup process. That process is excluded, because it reports its own CPU time without
+    the time spent on imports.
     """
     listed = [path.read_text().split() for path in Path("/proc/self/task").glob("*/children")]
     alive = {int(pid) for pids in listed for pid in pids} - {without}
@@ -152,7 +153,7 @@ def processors(without: int) -> float:
 
 
 def multiply(connection: Any, times: int) -> None:
-    """Multiply the number of employees, and their rows in related tables, by `times`."""
+    """Copy the employees and their related rows until the data set is `times` times its original size."""
     width = query(connection, f"SELECT MAX(emp_no) FROM {SCHEMA}.employees")[0][0]
     query(connection, "SET SESSION foreign_key_checks = 0, unique_checks = 0")
     for table in ("employees", "dept_emp", "titles", "salaries"):
@@ -231,7 +232,7 @@ def alone_at(bucket: Bucket, size: int, rounds: int, parallel: int, memory: int)
 def compare(bucket: Bucket, rows: int, rounds: int, parallel: int, memory: int) -> dict[str, Any]:
     """Measure a plain read of the rows, mysqldump and our backup in turn."""
     with session(ADDRESS, 3306, ROOT) as connection:
-        # All employees have about the same number of rows, so this splits every table in half.
+        # Splitting at the middle `emp_no` halves every table, because all employees have about the same number of rows.
         middle = query(connection, f"SELECT (MIN(emp_no) + MAX(emp_no)) DIV 2 FROM {SCHEMA}.employees")[0][0]
     times: dict[str, list[float]] = {"floor": [], "mysqldump": [], "ours": []} | ({"mysqlsh": []} if SHELL else {})
     cpu_seconds: dict[str, list[float]] = {name: [] for name in times}
@@ -256,7 +257,7 @@ def compare(bucket: Bucket, rows: int, rounds: int, parallel: int, memory: int) 
                 seconds = run["seconds"]
                 peaks.append(run["peak_mib"])
                 if run["rows"] < rows:
-                    raise click.ClickException(f"our backup has {run['rows']} rows, {rows} were loaded")
+                    raise click.ClickException(f"the backup has {run['rows']} rows, expected at least {rows}")
             cpu_seconds[name].append(
                 processors(ours.process.pid if ours else 0) - cpu_before + (run["cpu"] if ours else 0)
             )
@@ -285,7 +286,7 @@ def compare(bucket: Bucket, rows: int, rounds: int, parallel: int, memory: int) 
 
 
 def make_tables(tables: int) -> None:
-    """Create many small tables in one tablespace, because only their number matters."""
+    """Create many small tables. They share one tablespace, because the benchmark measures only the per-table cost."""
     say(f"creating {tables} tables")
     with session(ADDRESS, 3306, ROOT, read_timeout=3600) as connection:
         query(connection, "SET GLOBAL innodb_file_per_table = OFF")

@@ -1,4 +1,4 @@
-"""Measures the cost of archiving to a three-member group at its highest write rate, and the archive's lag.
+"""Measures the overhead and lag of binlog archiving on a three-member group at its maximum write rate.
 
 The same load runs alternately with and without an archiver. The archiver and S3 share the machine with the servers, so
 the throughput ratio includes their work. The cost to the servers themselves is measured as CPU time.
@@ -49,7 +49,7 @@ def load(cluster: Archived, servers: list[Server], transactions: int) -> dict[st
 
 
 def longest_lag(cluster: Archived, writing: Future[None]) -> float:
-    """Return the longest delay between sampling the primary's GTID set and finding all of it in S3."""
+    """Sample the primary's GTID set repeatedly, and return the longest time that a sample took to be archived to S3."""
     waiting: deque[tuple[float, GtidSet]] = deque()
     longest = 0.0
     while waiting or not writing.done():
@@ -75,7 +75,7 @@ def main(transactions: int, rounds: int) -> None:
     ):
         cluster = Archived(servers, bucket)
         cluster.commit(*SCHEMA)
-        write(cluster.primary, transactions // 3)  # Warm-up.
+        write(cluster.primary, transactions // 3)  # Run once to warm up the servers.
         plain, archived = [], []
         for _ in range(rounds):
             plain.append(load(cluster, servers, transactions))

@@ -1,4 +1,4 @@
-"""Measures how S3 latency affects the recovery of many small pieces, and how soon a resumed replay starts.
+"""Measures how S3 latency affects a recovery from many small binlog archive files ("pieces") and a resumed replay.
 
 The archiver stores each ten-row transaction as a piece. Like a `restore` run, the recovery then plans, reads all pieces
 twice, and replays them into a new server, whose rows must equal the source's. The recovery is timed with and without
@@ -49,7 +49,7 @@ def recover(cluster: Archived, target: Server) -> None:
 
 
 def measure(cluster: Archived, backed_up: str, delay: float) -> dict[str, float]:
-    """Time the recovery with and without the S3 delay, and how soon a replay resumed at 98% gets its first event."""
+    """Time the recovery with and without S3 latency. Also time how long a replay takes to resume at 98%."""
     plain = timed(recover, cluster, backed_up)
     plan = cluster.plan()
     applied = gtids_of(plan.backup) | GtidSet.of(islice(plan.gtids, len(plan.gtids) * 98 // 100))
@@ -68,11 +68,13 @@ def measure(cluster: Archived, backed_up: str, delay: float) -> dict[str, float]
 
 
 @click.command()
-@click.option("--pieces", default=21_600, type=click.IntRange(1), help="Number of pieces; the default is one day.")
+@click.option(
+    "--pieces", default=21_600, type=click.IntRange(1), help="Number of archive files (default: one day's worth)."
+)
 @click.option("--delay-ms", default=30, type=click.IntRange(0), help="Delay of each S3 request.")
-@click.option("--unbundled/--no-unbundled", default=True, help="Also measure before the pieces are bundled.")
+@click.option("--unbundled/--no-unbundled", default=True, help="Also measure before the archive files are bundled.")
 def main(pieces: int, delay_ms: int, unbundled: bool) -> None:
-    """Time the recovery of many small pieces and print one JSON line."""
+    """Time a recovery from many small binlog archive files and print one JSON line."""
     archiver.PIECE_BYTES = 1
     results = {}
     with (

@@ -1,8 +1,8 @@
 """Counts the S3 requests needed to prune a six-month archive.
 
-The piece numbers span 180 days of 21,600 pieces. The oldest pieces are all stored, up to twice the number to be
-removed. After that only one piece per day is stored, because storing all would take 7.8 million files. A request for
-any piece is counted, whether it is stored or not. The first run removes the oldest pieces, and the second removes none.
+The simulated archive covers 180 days, with 21,600 pieces (binlog archive files) per day. Storing all of them would take
+7.8 million objects, so only the oldest pieces (twice ``--removed``) and then one piece per day exist. Requests for
+missing pieces are counted too. The first run removes the oldest pieces, and the second removes none.
 
 Usage: ``python bench/binlog_prune.py [--removed 5000] [--delay-ms 30]``. Prints one JSON line. It starts its own
 server.
@@ -36,7 +36,10 @@ DAY, DAYS = 21_600, 180
 
 
 def measure(made: GeneratedArchive, first_kept: int, delay: float, *, dry_run: bool = False) -> dict[str, object]:
-    """Prune the binlog archive once, and count the S3 requests and listed keys for the pieces that are kept."""
+    """Prune the binlog archive once and count the S3 requests.
+
+    Requests and listed keys that refer to retained files are also counted separately.
+    """
     listed: list[str] = []
 
     def note(parsed: dict[str, Any], **_: object) -> None:
@@ -61,10 +64,10 @@ def measure(made: GeneratedArchive, first_kept: int, delay: float, *, dry_run: b
 
 
 @click.command()
-@click.option("--removed", default=5000, type=click.IntRange(1, 30 * DAY), help="Number of pieces to remove.")
+@click.option("--removed", default=5000, type=click.IntRange(1, 30 * DAY), help="Number of archive files to remove.")
 @click.option("--delay-ms", default=30, type=click.IntRange(0), help="Delay of each S3 request.")
 def main(removed: int, delay_ms: int) -> None:
-    """Measure a dry run of pruning before the binlog pieces are bundled, and two real runs afterwards."""
+    """Measure a dry run of pruning, then bundle the binlog archive files and measure two real runs."""
     delay = delay_ms / 1000
     with (
         tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name,

@@ -62,7 +62,7 @@ def through_mysqlbinlog(cluster: Archived, target: Server) -> None:
 
 
 def timed(side: Callable[[Archived, Server], None], cluster: Archived, backed_up: str) -> float:
-    """Return the seconds that a replay method takes on a new server, and check that the rows match the source."""
+    """Replay the transactions into a new server, check its rows against the source, and return the replay time."""
     with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name:
         ports = free_ports(1)
         target = Server(Path(name), test_address(84, 2), 7, ports, ports[0])

@@ -110,7 +110,7 @@ class TooLate(Exception):
 
 
 class Bench:
-    """Runs rounds against one platform, and saves its state in the folder `dumps` after a failure."""
+    """Runs benchmark rounds against one platform. If a round fails, the platform's state is saved in `dumps`."""
 
     def __init__(self, platform: Platform, seed: int, dumps: Path) -> None:
         self._platform, self._seed, self._dumps = platform, seed, dumps
@@ -119,7 +119,7 @@ class Bench:
         self._clean_now = False
 
     def disturbed(self, kind: str, number: int, drill: Drill) -> Round:
-        """Run a drill and disrupt it at a random time within the duration of its last undisturbed run."""
+        """Run a drill and disrupt it at a random point. Its last undisturbed run gives the expected duration."""
         for attempt in range(TRIES):
             rng = random.Random(f"{self._seed}/{kind}/{number}/{attempt}")
             share = rng.random() if kind != "away" else 0.0
@@ -127,12 +127,13 @@ class Bench:
             try:
                 return self._round(result, drill, share * self.durations[drill.name], rng)
             except TooLate as late:
-                self.durations[drill.name] = late.took  # The drill ran faster than expected.
+                # The drill finished early, so plan the next attempt with its actual duration.
+                self.durations[drill.name] = late.took
         result.failures.append(f"the drill finished before the chosen time in all {TRIES} attempts")
         return result
 
     def undisturbed(self, number: int, drill: Drill) -> Round:
-        """Run a drill to completion. It must pass and leave nothing behind without a reaper."""
+        """Run a drill without disrupting it. The drill must pass and clean up after itself without help from `reap`."""
         result = self._round(Round(GENTLE, number, drill.name, self._seed), drill, None, random.Random(0))
         if not result.failures:
             self.durations[drill.name] = result.took
@@ -201,7 +202,7 @@ class Bench:
                 time.sleep(0.02)
 
     def _clean(self, result: Round, ended: float) -> None:
-        """Check for leftovers, run a reaper if there are any, and wait until they are gone."""
+        """Check for leftover resources. If there are any, run `reap` and wait until they are gone."""
         platform = self._platform
         result.left = left = self._traces.of(result.run)
         if (lost := result.outputs.get("lost-writes") or "0") != "0":
@@ -267,7 +268,7 @@ def _figures(rounds: list[Round]) -> dict[str, Any]:
 
 
 def plan(wanted: dict[str, int], repeats: list[tuple[str, int]], names: list[str]) -> list[tuple[str, int, str]]:
-    """Return the rounds as (kind, number, drill), interleaved so that a shortened benchmark covers every kind."""
+    """Return the rounds as (kind, number, drill). Kinds alternate, so a partial benchmark covers every kind."""
     listed = []
     for kind, count in wanted.items():
         listed += [(number / count, kind, number, names[(number - 1) % len(names)]) for number in range(1, count + 1)]
@@ -297,13 +298,15 @@ def _known(record: Path | None, seed: int) -> list[Round]:
     "--home", type=click.Path(path_type=Path), default=lambda: Settings.load().home, help="Home folder of the platform."
 )
 @click.option("--cluster", default="demo", show_default=True, help="An InnoDBCluster that allows drills.")
-@click.option("--kills", type=click.IntRange(0), default=3, show_default=True, help="Rounds with a killed step.")
-@click.option("--stops", type=click.IntRange(0), default=1, show_default=True, help="Rounds with a stopped run.")
+@click.option("--kills", type=click.IntRange(0), default=3, show_default=True, help="Rounds that kill a step.")
+@click.option("--stops", type=click.IntRange(0), default=1, show_default=True, help="Rounds that stop the run.")
 @click.option(
-    "--terminates", type=click.IntRange(0), default=1, show_default=True, help="Rounds with a terminated run."
+    "--terminates", type=click.IntRange(0), default=1, show_default=True, help="Rounds that terminate the run."
 )
-@click.option("--deletes", type=click.IntRange(0), default=1, show_default=True, help="Rounds with a deleted Workflow.")
-@click.option("--aways", type=click.IntRange(0), default=1, show_default=True, help="Rounds with an API server outage.")
+@click.option(
+    "--deletes", type=click.IntRange(0), default=1, show_default=True, help="Rounds that delete the Workflow."
+)
+@click.option("--aways", type=click.IntRange(0), default=1, show_default=True, help="Rounds that kill the API server.")
 @click.option(
     "--repeat",
     "repeats",
@@ -321,7 +324,11 @@ def _known(record: Path | None, seed: int) -> list[Round]:
     default=0.0,
     help="Start no new round after this many minutes. [default: no limit]",
 )
-@click.option("--record", type=click.Path(path_type=Path), help="File to append rounds to and resume from.")
+@click.option(
+    "--record",
+    type=click.Path(path_type=Path),
+    help="File that records finished rounds, so that the benchmark can resume.",
+)
 @click.option("--dumps", type=click.Path(path_type=Path), default="/tmp/tiphys-chaos", show_default=True)
 def main(
     home: Path,
@@ -340,7 +347,8 @@ def main(
     dumps: Path,
 ) -> None:
     """Disrupt drills on a running platform and check that they leave nothing behind."""
-    for signum in (signal.SIGINT, signal.SIGTERM):  # A shell's background jobs ignore SIGINT.
+    # Set the SIGINT handler explicitly, because a shell starts background jobs with SIGINT ignored.
+    for signum in (signal.SIGINT, signal.SIGTERM):
         signal.signal(signum, signal.default_int_handler)
     began = time.monotonic()
     platform = Platform(home, cluster)

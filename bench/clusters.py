@@ -1,4 +1,4 @@
-"""Measures `tiphys clusters -A` for 40 clusters in 25 namespaces, against the same code without concurrency.
+"""Measures `tiphys clusters -A` for 40 clusters in 25 namespaces, with and without concurrent requests.
 
 Each cluster has the 17 backups that the default retention keeps, five verifications, a week of binlogs and 26 drill
 records. Each namespace has three hourly checks, and every second cluster has five recent drill runs of 100 kB. A proxy
@@ -47,7 +47,7 @@ tiphys.cli.main()
 
 
 class DelayingProxy(socketserver.ThreadingTCPServer):
-    """Forwards connections, and delays and counts their GET requests."""
+    """A TCP proxy that delays and counts GET requests."""
 
     daemon_threads = True
     request_queue_size = 256

@@ -1,10 +1,10 @@
 """Measures the client impact of repeated rolling restarts and primary switches under a write load.
 
 Requires a running platform (``tiphys up``) with an otherwise idle cluster. Each run is submitted with
-``tiphys submit``, once the group is complete and every pod is Ready. A run is wrong if it failed, lost an acknowledged
-write, or did not report its measurements. Prints one line per run, including the machine's load, and then one JSON
-summary line. The exit code is 1 if any run was wrong. Runs over ``--limit`` are only counted, because timing also
-depends on the machine.
+``tiphys submit``, once the group is complete and every pod is Ready. A run counts as failed if it did not succeed, lost
+an acknowledged write, or did not report its measurements. Prints one line per run, including the machine's load, and
+then one JSON summary line. The exit code is 1 if any run failed. Runs whose downtime exceeds ``--limit`` are counted
+but do not fail, because timing also depends on the machine.
 
 Usage: ``python bench/day2.py [--restarts 3] [--servers 0] [--switches 3] [--record FILE]``
 """
@@ -102,7 +102,7 @@ def read(made: Run, outputs: Mapping[str, str]) -> None:
         made.downtime = float(text)
     if text := outputs.get("lost-writes"):
         made.lost = int(text)
-    # switch-primary reports in-doubt writes only in its summary.
+    # Fall back to the summary text, which is the only place where `switch-primary` reports in-doubt writes.
     match = DOUBT.search(outputs.get("summary", ""))
     if text := outputs.get("in-doubt-writes") or (match[1] if match else ""):
         made.in_doubt = int(text)
@@ -177,7 +177,7 @@ def _spread(values: list[float]) -> dict[str, float] | None:
 
 
 def turns(wanted: Mapping[str, int]) -> list[tuple[str, int]]:
-    """Return the runs as (kind, number), interleaved so that a shortened benchmark covers every kind."""
+    """Return the runs as (kind, number). Kinds alternate, so a benchmark that ends early still covers every kind."""
     listed = [(number / count, kind, number) for kind, count in wanted.items() for number in range(1, count + 1)]
     return [(kind, number) for _, kind, number in sorted(listed, key=lambda entry: entry[0])]
 
@@ -193,15 +193,17 @@ def known(record: Path | None) -> list[Run]:
     "--home", type=click.Path(path_type=Path), default=lambda: Settings.load().home, help="Home folder of the platform."
 )
 @click.option("--cluster", default="demo", show_default=True, help="Name of the InnoDBCluster.")
-@click.option("--restarts", type=click.IntRange(0), default=3, show_default=True, help="Rolling restarts of all pods.")
+@click.option(
+    "--restarts", type=click.IntRange(0), default=3, show_default=True, help="Rolling restarts that replace pods."
+)
 @click.option(
     "--servers",
     type=click.IntRange(0),
     default=0,
     show_default=True,
-    help="Rolling restarts of mysqld within its pods.",
+    help="Rolling restarts that restart mysqld but keep the pods.",
 )
-@click.option("--switches", type=click.IntRange(0), default=3, show_default=True, help="Switches of the primary.")
+@click.option("--switches", type=click.IntRange(0), default=3, show_default=True, help="Number of primary switchovers.")
 @click.option(
     "--limit",
     type=float,
@@ -215,7 +217,11 @@ def known(record: Path | None) -> list[Run]:
     default=0.0,
     help="Start no new run after this many minutes. [default: no limit]",
 )
-@click.option("--record", type=click.Path(path_type=Path), help="File to append runs to and resume from.")
+@click.option(
+    "--record",
+    type=click.Path(path_type=Path),
+    help="File that records finished runs, so that the benchmark can resume.",
+)
 def main(
     home: Path,
     cluster: str,
@@ -227,7 +233,8 @@ def main(
     record: Path | None,
 ) -> None:
     """Repeatedly restart a cluster and switch its primary, and report the impact on clients."""
-    for signum in (signal.SIGINT, signal.SIGTERM):  # A shell's background jobs ignore SIGINT.
+    # Set the SIGINT handler explicitly, because a shell starts background jobs with SIGINT ignored.
+    for signum in (signal.SIGINT, signal.SIGTERM):
         signal.signal(signum, signal.default_int_handler)
     began, platform, done = time.monotonic(), Platform(home, cluster), known(record)
     completed = {(run.kind, run.number) for run in done}

@@ -116,9 +116,9 @@ class Kubelet(threading.Thread):
 
 
 @click.command(help=(__doc__ or "").split("\n\n")[0])
-@click.option("--pods", default=200, help="Pods on the node.")
+@click.option("--pods", default=200, help="Number of pods on the node.")
 @click.option("--behind", default=20, help="Number of pods that are covered by disruption budgets.")
-@click.option("--groups", default=10, help="Number of budgets. Each allows one disruption at a time.")
+@click.option("--groups", default=10, help="Number of PodDisruptionBudgets, each allowing one disruption.")
 @click.option("--slowest", default=30.0, help="Seconds that the slowest pod takes to terminate.")
 @click.option("--kubectl", is_flag=True, help="Also drain the node with kubectl.")
 def main(pods: int, behind: int, groups: int, slowest: float, kubectl: bool) -> None:

@@ -66,14 +66,14 @@ def measure(work: Work, server: Server, tables: int) -> dict[str, float]:
         figures = pool.submit(in_child, work, server.address).result()
     assert figures.pop("rows") == 3 * tables
     seconds = figures["step_cpu_seconds"] + used([server]) - before
-    server.kill()  # A clean shutdown is slow with this many tables.
+    server.kill()  # Kill the server, because a clean shutdown is slow with this many tables.
     return {"tables": tables, **figures, "cpu_ms_per_table": round(1000 * seconds / tables, 1)}
 
 
 @click.command()
-@click.option("--tables", default="3000,30000", help="Numbers of tables, separated by commas.")
+@click.option("--tables", default="3000,30000", help="Comma-separated table counts.")
 def main(tables: str) -> None:
-    """Measure backup and restore at each number of tables."""
+    """Measure a backup and a restore for each table count."""
     results: dict[str, list[dict[str, float]]] = {"backup": [], "restore": []}
     for count in map(int, tables.split(",")):
         with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as folder, s3_server(Path(folder)) as bucket:

@@ -1,6 +1,6 @@
 """Measures the time until a new cluster has a backup's rows on all three members.
 
-Each method is timed from before its cluster is deployed. The methods are ``restore`` with and without cloning, and
+The time for each method includes deploying the cluster. The methods are ``restore`` with and without cloning, and
 ``deploy-cluster`` followed by ``mysql`` or, if it is on the PATH, by MySQL Shell.
 
 Usage: ``python bench/new_cluster.py [--rows 1850000] [--against mysqlsh] [--rounds 1]``. Prints one JSON line.
@@ -79,9 +79,13 @@ def timed(side: Callable[[Platform, str], None], platform: Platform, cluster: st
 
 
 @click.command()
-@click.option("--rows", default=1_850_000, help="Rows in all tables.")
+@click.option("--rows", default=1_850_000, help="Total number of rows.")
 @click.option(
-    "--against", type=click.Choice(RIVALS), multiple=True, default=RIVALS, help="Methods to compare cloning with."
+    "--against",
+    type=click.Choice(RIVALS),
+    multiple=True,
+    default=RIVALS,
+    help="Restore methods to compare with cloning.",
 )
 @click.option("--rounds", default=1, help="Number of times that each method runs.")
 def main(rows: int, against: tuple[str, ...], rounds: int) -> None:

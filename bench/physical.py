@@ -74,7 +74,7 @@ def measured(result: dict[str, Any], **servers: Server) -> Iterator[None]:
 
 @contextmanager
 def step(result: dict[str, Any], code: str, *arguments: str) -> Iterator[str]:
-    """Run code in a process, yield its first line, and record its CPU time and peak memory."""
+    """Run Python `code` in a subprocess, yield its first line of output, and record its CPU time and peak memory."""
     command = [sys.executable, "-c", PRELUDE + code, *arguments]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         yield process.stdout.readline().strip()

@@ -127,7 +127,7 @@ def used(servers: list[Server]) -> float:
 
 
 def timed(load: Callable[[], Any], servers: list[Server]) -> dict[str, float]:
-    """Load the data once. Return the seconds to load it and to apply it on all members, and the servers' CPU time."""
+    """Load the data once. Return the load time, the time until all members catch up, and the servers' CPU time."""
     empty()
     before, started = used(servers), time.monotonic()
     load()
@@ -142,7 +142,7 @@ def timed(load: Callable[[], Any], servers: list[Server]) -> dict[str, float]:
 
 
 @click.command()
-@click.option("--rows", default=3_700_000, help="Rows in all tables.")
+@click.option("--rows", default=3_700_000, help="Total number of rows.")
 @click.option("--rounds", default=2, help="Number of times that each tool loads the data.")
 @click.option("--parallel", default=4, help="Number of connections for the restore.")
 def main(rows: int, rounds: int, parallel: int) -> None:

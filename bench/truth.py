@@ -73,7 +73,7 @@ class FrozenRouters(Fault):
                 os.kill(pid, signal.SIGCONT)
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Return proof of the fault if every Router process was seen in the stopped state."""
+        """Return proof of the fault if every Router process was seen to be stopped, and None otherwise."""
         if not self._stopped or not self.frozen_seconds:
             return None
         at = evidence.injected_at
@@ -139,7 +139,7 @@ def lost(kube: Kube, cluster: str) -> tuple[dict[str, Any], Result]:
     assert primary is not None
     credentials = root_credentials(kube, kube.cluster(cluster))
     with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
-        # The delete replicates to every member.
+        # Deleting the row on the primary removes it from every member.
         sql = "DELETE FROM tiphys.ledger WHERE run = %s AND client = %s AND attempt = %s"
         query(connection, sql, (measurement.run, client, sequence))
     result = evaluate(measurement, verify(kube, measurement))
@@ -159,7 +159,7 @@ def nothing(kube: Kube, cluster: str) -> tuple[dict[str, Any], Result]:
 
 
 @click.command()
-@click.option("--home", type=click.Path(path_type=Path), default=None, help="The platform's folder.")
+@click.option("--home", type=click.Path(path_type=Path), default=None, help="Home folder of the platform.")
 @click.option("--cluster", default="demo", show_default=True)
 def main(home: Path | None, cluster: str) -> None:
     """Check that drills report known outcomes correctly."""

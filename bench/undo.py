@@ -1,9 +1,9 @@
-"""Measures undo-transaction: its time against inserting the rows, its memory, its scaling, and its effect on clients.
+"""Measures the speed (relative to plain INSERTs), memory use, scaling and client impact of `undo-transaction`.
 
 Usage: ``python bench/undo.py [--rows 200000] [--members 1]``. Prints one JSON line. It starts its own servers.
 
-The first round undoes a DELETE in a small database with a young archive. The second repeats that with ten times the
-other rows and ten times the archived pieces. The third undoes a DELETE and an UPDATE while four clients write.
+The first round undoes a DELETE in a small database with a short binlog archive. The second repeats this with ten times
+as many unaffected rows and archive files. The third undoes a DELETE and an UPDATE while four clients write.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def server_cpu(server: Server) -> float:
 
 
 def insert(cluster: Archived, table: str, ids: range) -> float:
-    """Insert rows with multi-row statements, and return the seconds. The statements are built beforehand."""
+    """Insert rows with multi-row statements. Return the elapsed seconds, excluding the time to build the statements."""
     statements = [
         f"INSERT INTO bench.{table} VALUES "
         + ",".join(
@@ -65,7 +65,7 @@ def insert(cluster: Archived, table: str, ids: range) -> float:
 
 
 def age(cluster: Archived, pieces: int) -> None:
-    """Add pieces of one transaction each to the archive."""
+    """Add single-transaction pieces (files) to the binlog archive."""
     cluster.catch_up()
     last = cluster.archive.extent().last
     cluster.commit(*(f"UPDATE bench.other SET customer = customer + 1 WHERE id = {n}" for n in range(pieces)))
@@ -100,7 +100,7 @@ def delete_and_undo(cluster: Archived, rows: int) -> dict[str, Any]:
 
 
 def with_clients(cluster: Archived, rows: int) -> dict[str, Any]:
-    """Undo while clients lock the rows that the undo changes, and insert others into the same table."""
+    """Measure an undo while concurrent clients lock the affected rows and insert new rows into the same table."""
     gtids = cluster.commit(
         "DELETE FROM bench.orders WHERE id % 4 = 0", "UPDATE bench.orders SET total = -1 WHERE id % 4 = 1"
     )
@@ -133,10 +133,10 @@ def with_clients(cluster: Archived, rows: int) -> dict[str, Any]:
 
 
 @click.command()
-@click.option("--rows", type=click.IntRange(1000), default=200_000, help="Rows that the mistake deletes.")
+@click.option("--rows", type=click.IntRange(1000), default=200_000, help="Number of rows to delete and restore.")
 @click.option("--members", type=click.IntRange(1, 3), default=1, help="Servers in the group.")
 def main(rows: int, members: int) -> None:
-    """Print the figures of the three rounds."""
+    """Run the three undo benchmarks and print the results."""
     addresses = [test_address(95, 11 + number) for number in range(members)]
     with (
         tempfile.TemporaryDirectory() as folder,

@@ -19,7 +19,7 @@ LAST_EVENTS = "tiphys-calendar"
 def build() -> dict[str, Any]:
     """Return the EventSource. It fires on Wednesday mornings, when the team is available to watch the game day."""
     persistence = {
-        # Limit the catch-up, because a drill that starts hours late would take the team by surprise.
+        # Limit how late a missed event may fire, because the team would not expect a drill hours after its schedule.
         "catchup": {"enabled": True, "maxDuration": "1h"},
         "configMap": {"name": LAST_EVENTS},
     }

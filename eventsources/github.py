@@ -20,9 +20,9 @@ ENDPOINT = "/github"
 OWNER, REPOSITORY = "your-organization", "your-repository"
 """Placeholders that an installation replaces with its own repository."""
 SECRET = {"name": "tiphys-github", "key": "secret"}
-"""Secret and key of the webhook's signing secret. The pod cannot start if that Secret is missing.
+"""Reference to the Secret that contains the webhook's signing key. The pod cannot start without this Secret.
 
-Argo Events would skip signature checks if the EventSource named no secret.
+The reference is always set, because Argo Events skips signature checks without it.
 """
 LARGEST_BODY = 128 * 1024
 """Maximum request size in bytes. GitHub allows 64 KiB of parameters, and adds repository and sender data."""

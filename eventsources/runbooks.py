@@ -20,7 +20,7 @@ LARGEST_ALERTS = 2 * 1024 * 1024
 The event bus must accept messages that are a third larger, because events are base64-encoded.
 """
 TOKEN = {"name": "tiphys-webhook", "key": "token"}
-"""Secret and key of the bearer token that callers must send."""
+"""Secret reference for the bearer token that callers must send."""
 
 CERTIFICATE = "tiphys-webhook-tls"
 """Name of the kubernetes.io/tls Secret that the webhook-tls overlay uses."""
@@ -41,8 +41,8 @@ def build() -> dict[str, Any]:
 def patches() -> dict[str, dict[str, Any]]:
     """Return the overlay patches for this EventSource, by file name.
 
-    With TLS, every endpoint must name the certificate, because the endpoints share a server and any of them may start
-    it.
+    With TLS, every endpoint must specify the certificate. The endpoints share one HTTP server, which uses the settings
+    of whichever endpoint starts first.
     """
     webhooks = {name: with_tls(webhook) for name, webhook in build()["spec"]["webhook"].items()}
     patch = {

@@ -24,7 +24,7 @@ INTERNAL_LABEL = "tiphys.dev/internal"
 """Label (value "true") on WorkflowTemplates that external callers may not start."""
 
 MANUAL_ONLY = frozenset({"rebuild-member", "undo-transaction"})
-"""Runbooks that no event may start, because they destroy data. Unlike internal templates, they are listed for users."""
+"""Runbooks that destroy data and can only be started manually. Unlike internal templates, they appear in listings."""
 
 TARGETS = ("cluster", "namespace", "backup")
 """Parameters that an event must always set, even if the template has a default for them."""
@@ -35,43 +35,43 @@ BRAKES = frozenset({"abort-no-quorum-seconds", "abort-no-primary-seconds", "abor
 APPLICATION = frozenset({"app-url", "app-verify-tls"})
 """Parameters for the HTTP requests that a drill sends to the application.
 
-A caller could use them to access any address that step pods can reach.
+External callers may not set them, because they would give access to any address that step pods can reach.
 """
 
 LOSSES = frozenset({"delete-emptydir-data", "force", "empty-dir", "unmanaged"})
 """Parameters that allow data or pods to be lost in a node drain."""
 
 WITHHELD: dict[str, frozenset[str]] = {
-    # A backup of an empty schema or a diverged member would become the newest backup.
-    # The newest backup is restored by `latest` and is kept by pruning.
+    # With these options, a caller could create an empty backup or back up a diverged member.
+    # As the newest backup, it would be restored by `latest` and kept by pruning.
     "backup": frozenset({"include", "exclude", "allow-diverged"}),
     # `mycnf` accepts any server option, including options that write arbitrary files or disable authentication.
-    # Callers that can request drills must not also control the cluster's drill, approval or backup settings.
+    # A caller that can start drills must not also be able to change the cluster's drill, approval or backup settings.
     "deploy-cluster": frozenset({"mycnf", "environment", "drills", "backups", "binlogs"}),
     # Stopping a whole cluster is allowed only in a manually submitted run.
     "failover-drill": BRAKES | APPLICATION | {"allow-outage"},
-    # As in a single drill, only a manual run may stop a whole cluster. `NARROWED` restricts the list of drills.
+    # Only a manual run may stop a whole cluster. The `drills` parameter is restricted separately, in `NARROWED`.
     "game-day": frozenset({"allow-outage"}),
-    # The operator's namespace is a property of the installation.
+    # The operator's namespace depends on the installation, so callers have no reason to change it.
     "incident-report": frozenset({"operator-namespace"}),
-    # The `replace` parameter drops a schema regardless of its contents.
+    # `replace` is withheld because it drops a schema regardless of its contents.
     "load-sample-data": frozenset({"replace"}),
     # Only a manual run may allow data loss or drain a node that does not host a member.
     "node-drain-drill": BRAKES | APPLICATION | {"node", "target", *LOSSES},
     # A caller can apply the cluster owner's retention rules, but cannot supply other rules.
     "prune-backups": frozenset(RetentionRules.names()),
-    # The `replace` parameter swaps live tables.
+    # `replace` is withheld because it replaces live tables with the recovered ones.
     "recover-table": frozenset({"replace"}),
-    # The `replace` parameter moves existing tables aside.
-    # The `like` parameter starts pods with another cluster's service account and Secrets.
+    # `replace` is withheld because it replaces existing tables with the restored ones.
+    # `like` is withheld because it starts pods with another cluster's service account and Secrets.
     # The other parameters are restricted for the same reasons as in deploy-cluster.
     "restore": frozenset({"replace", "like", "mycnf", "environment", "drills", "backups", "binlogs"}),
-    # `allow-outage` overrides a safety check.
+    # `allow-outage` is withheld because it overrides a safety check.
     "scale-cluster": frozenset({"allow-outage"}),
     "rolling-restart": APPLICATION | {"allow-outage"},
-    # `settings` accepts any server option, like `mycnf`. A caller can only reapply the cluster's own configuration.
+    # `settings` is withheld because it accepts any server option. Callers can only reapply the stored configuration.
     "set-config": frozenset({"settings", "allow-outage"}),
-    # Only a manual run may accept that some application writes will be rejected.
+    # Only a manual run may accept a mode change that causes some application writes to be rejected.
     "set-topology": frozenset({"accept"}),
     "switch-primary": APPLICATION,
     # Only a manual run may accept an irreversible change, such as a new release series or a downgrade.
@@ -81,10 +81,10 @@ WITHHELD: dict[str, frozenset[str]] = {
 """Parameters that only manual runs may set, by template. Webhook runs use their defaults."""
 
 NARROWED: dict[str, dict[str, Text]] = {
-    # Allow only drill names. A drill's parameters could choose the node, or allow data loss or an outage.
+    # Allow drill names but no per-drill parameters, which could select a node or permit data loss or an outage.
     "game-day": {"drills": NAMES_ONLY},
-    # Allow only a backup name. An s3:// URL can point to any bucket, and a dump's SQL runs as root, so a URL would give
-    # root access to every caller that has the webhook token.
+    # Allow a backup name but not an s3:// URL, which could point to any bucket.
+    # A dump's SQL runs as root, so accepting URLs would give root access to anyone who has the webhook token.
     "restore": {"backup": Text("a backup name", OBJECT_NAME.alphabet, 63, OBJECT_NAME.first, OBJECT_NAME.last)},
 }
 """Parameters that accept fewer values from a webhook than in a manual run, by template."""

@@ -1,7 +1,7 @@
 """The Sensor for alerts and failed servers.
 
 A trigger creates one object and cannot read the cluster's state, so each event starts a short run that decides which
-runbooks to start. These runs have generated names, so a repeated event causes no conflict and no dead letter.
+runbooks to start. These runs have generated names, so a repeated event does not cause a name conflict.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The calendar Sensor, which starts one run per scheduled event.
 
-Argo Events delivers an event at least once. Its timestamp is normally the time it fired, but after an outage it is the
-scheduled time. The run is named after the minute in UTC, so that both deliveries create the same run.
+Argo Events may deliver an event twice: once with the time at which it fired, and again after an outage with its
+scheduled time. The run's name contains that time in UTC, truncated to the minute, so both deliveries get the same name.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def _trigger(event: str, template: str) -> dict[str, Any]:
         "metadata": {"name": f"{template}-", "labels": {"tiphys.dev/trigger": "calendar"}},
         "spec": {"workflowTemplateRef": {"name": template}},
     }
-    # There is no fallback value, so an event with an unparsable time starts nothing.
+    # This parameter has no default, so an event with an invalid timestamp does not start a run.
     name_parameter = {
         "src": {"dependencyName": event, "dataKey": "occasion"},
         "dest": "metadata.name",

@@ -19,7 +19,7 @@ from workflows.security import events_pod
 __all__ = ["OVERLAY", "build", "sensor"]
 
 DISPATCH, OURS = "TIPHYS_DISPATCH", "TIPHYS_REPOSITORY"
-"""Names of the environment variables for the script that parses GitHub events and for the allowed repository."""
+"""Names of two environment variables: one contains the event parser script, the other the allowed repository."""
 
 
 def build() -> dict[str, Any]:

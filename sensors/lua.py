@@ -32,8 +32,8 @@ def naming(prefix: str, parameters: Iterable[Parameter] = ()) -> str:
 
     If the request has no such header, `event.run` is an empty string.
 
-    A transform also makes Argo parse and re-serialize the event. Without that, the filter would read the last of two
-    duplicate keys and the trigger the first, so a value could bypass the filter. A null would also arrive as the string
+    A transform also makes Argo parse and re-serialize the event. Otherwise, a duplicate key could bypass the filter,
+    because the filter reads the last occurrence and the trigger reads the first. A null would also arrive as the string
     "null" instead of being treated as absent.
     """
     return (

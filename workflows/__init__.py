@@ -1,6 +1,6 @@
 """The WorkflowTemplates and CronWorkflows of Tiphys, one per file, written with Hera.
 
-Each module has a function `build()` that returns the Hera object; the file's name is the object's name.
+Each module has a function `build()` that returns the Hera object. The object is named after the file.
 """
 
 from steps.moved import install

@@ -1,6 +1,6 @@
 """Checks every cluster in the namespace each hour.
 
-The `cluster` parameter of `check-cluster` has no default, so this schedule uses a step that lists the clusters.
+The schedule cannot run `check-cluster`, which requires a `cluster` parameter. It runs a step that lists the clusters.
 """
 
 from __future__ import annotations

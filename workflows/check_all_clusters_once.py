@@ -20,7 +20,7 @@ _CLUSTERS = metrics.output("cluster-metrics")
 
 
 class _SuspendWithMetrics(Suspend):
-    """A suspend template that keeps its metrics, which Hera 7 accepts but does not render."""
+    """A suspend template that renders its metrics. Hera 7 accepts metrics on a suspend template but omits them."""
 
     def _build_template(self) -> Template:
         return super()._build_template().model_copy(update={"metrics": self._build_metrics()})
@@ -44,7 +44,7 @@ def build() -> WorkflowTemplate:
             metrics=metrics.of_checked_cluster(),
         )
         with Steps(name="report-metrics", metrics=metrics.of_hourly_check()) as handler:
-            # The output is absent if the pod never ran, and empty if the step crashed.
+            # Default to `[]`, because the output is missing if the pod never ran and empty if the step crashed.
             clusters = f"{{{{={_CLUSTERS} == '' ? '[]' : {_CLUSTERS}}}}}"
             Step(name="record-metrics", template=record.name, arguments=values, with_param=clusters)
         template.on_exit = handler.name

@@ -1,4 +1,4 @@
-"""The WorkflowTemplate that a request to /alertmanager starts."""
+"""The WorkflowTemplate that handles alerts posted to `/alertmanager`."""
 
 from __future__ import annotations
 

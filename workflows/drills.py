@@ -52,7 +52,7 @@ def drill_template(
     preflight_options: dict[str, Any] | None = None,
     **options: Any,
 ) -> WorkflowTemplate:
-    """Return a drill template. If the drill is stopped after measuring began, its report is written after the undo.
+    """Return a drill template. If a run is stopped during the measurement, the exit handler still writes a report.
 
     Args:
         preflight: Read-only step that decides whether the drill proceeds and whether it needs approval.
@@ -79,13 +79,13 @@ def drill_template(
     ) as template:
         preflight_container = container(preflight, timeout="5m", **(preflight_options or {}))
         # Do not retry if the pod is lost, because the fault may already have been injected.
-        # If the step is stopped and S3 is configured, the step saves its measurement to S3.
+        # Pass the optional S3 settings, so that the step can save its measurement if the run is stopped.
         measure_container = told_folder(
             container(measure, retry_when=ONLY_TEMPORARY, s3=True, s3_needed=False, size=MEASURING)
         )
         measure_container.affinity = affinity
         report = container(drill_report, timeout="15m", size=READING)
-        # The report's S3 key is an output, so the step needs to know the artifact folder.
+        # Both report steps need the artifact folder, because they output the report's S3 key.
         late_report = container(drill_late_report, timeout="5m", s3=True, size=READING)
         for each in (report, late_report):
             told_folder(each)
@@ -96,15 +96,15 @@ def drill_template(
             measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
             call(drill_report, report, artifacts={MEASUREMENT: measured})
         with Steps(name="afterwards"):
-            # After a Stop, Argo marks this step as failed if the exit handler has inherited a retryStrategy.
-            # The report must still run, but not in parallel, because the measuring pod may still be saving its results.
+            # Continue if the undo fails. After a Stop, an inherited `retryStrategy` makes Argo mark it as failed.
+            # The report runs after the undo, not in parallel, to give the measuring pod time to save its results.
             undo_step = call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
             undo_step.continue_on = ContinueOn(failed=True, error=True)
-            # A successful run already has a report. If a failed run also has a report, this step does nothing.
-            # A `when` condition could detect that case only through workflow.failures.
-            # That is too risky, because an expression that Argo cannot evaluate would prevent the undo from running.
+            # Run the late report after every failure. The step does nothing if the run already has a report.
+            # Do not test for an existing report in `when`, because that would require `workflow.failures`.
+            # If Argo failed to evaluate that expression, the undo step would not run either.
             call(drill_late_report, late_report, when=AFTER_FAILURE)
-            # A drill that cannot be undone must not succeed.
+            # If the drill succeeded but the undo failed, repeat the undo. A second failure makes the run fail.
             call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
         preflight_outputs = f"{{{{steps.{preflight.name}.outputs.parameters"
         with Steps(name=name):
@@ -121,11 +121,11 @@ def drill_template(
 
 
 APPROVAL_LASTS = "2h"
-"""Timeout of the approval form. No answer counts as NO. The run holds the cluster's mutex while it waits."""
+"""Timeout of the approval form, after which the answer is NO. The run holds the cluster's mutex while it waits."""
 
 
 def approval_of(question: str) -> Steps:
-    """Add approval templates that ask `question` to the open WorkflowTemplate, and return the one to call."""
+    """Add the templates of an approval form with the prompt `question`, and return the template that a step calls."""
     approval = container(drill_approval, retry_when=None, timeout="1m")
     form = Suspend(
         name="approval-form",

@@ -28,6 +28,6 @@ def build() -> WorkflowTemplate:
         summary="Injects a fault and measures how long writes stop.",
         description=DESCRIPTION,
         question="Approve this drill?",
-        # If S3 is configured, the preflight reports the age of the newest backup before a drill causes an outage.
+        # Pass the optional S3 settings, so that the preflight of an outage drill can report the newest backup's age.
         preflight_options={"s3": True, "s3_needed": False},
     )

@@ -24,11 +24,11 @@ DRILL = {
     ),
     "Abort": ("abort-no-quorum-seconds", "abort-no-primary-seconds", "abort-write-downtime-seconds"),
 }
-"""Groups of a drill's parameters."""
+"""The parameter groups on a drill's submit form."""
 
 
 def grouped(parameters: Iterable[Parameter], groups: Mapping[str, Iterable[str]]) -> list[Parameter]:
-    """Return the ungrouped parameters followed by each group, with the group name prefixed to its descriptions.
+    """Return the ungrouped parameters, then the grouped ones. Prefix each grouped description with its group's name.
 
     Raises:
         ValueError: A group contains an unknown parameter.
@@ -45,7 +45,8 @@ def grouped(parameters: Iterable[Parameter], groups: Mapping[str, Iterable[str]]
             parameter = ungrouped.pop(name)
             description = parameter.description or ""
             if not description.startswith(f"{group}: "):
-                if description.partition(" ")[0].istitle():  # Names such as MySQL and URL keep their capitals.
+                # Lowercase the first word, unless it is a name such as MySQL or URL.
+                if description.partition(" ")[0].istitle():
                     description = description[0].lower() + description[1:]
                 parameter = parameter.model_copy(update={"description": f"{group}: {description}"})
             in_groups.append(parameter)

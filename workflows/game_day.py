@@ -1,4 +1,4 @@
-"""The game day, which runs several drills in sequence and writes one report with a score and earlier results."""
+"""The game day, which runs several drills in sequence, scores them and compares the results with earlier game days."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from workflows.overrides import AFTER_FAILURE
 from workflows.pack import WORTH_A_RETRY, call, container, runbook, workflow_parameters
 
 APPROVED = "approved"
-"""Step option that only the run's own approval sets. It is not exposed as a workflow parameter."""
+"""Step option that records that the run was approved. It is not a workflow parameter, so callers cannot set it."""
 
 DESCRIPTION = """\
 Runs several drills on a cluster in sequence. Each drill is a separate run (`failover-drill` or `node-drain-drill`) with
@@ -28,7 +28,7 @@ to the cluster.
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. It uses a separate mutex, because its drills need the cluster's mutex."""
+    """Return the template. It has its own mutex, because the drills that it starts take the cluster's mutex."""
     commands = [game_day_preflight, game_day_run, game_day_report, game_day_stop, game_day_late_report]
     with runbook(
         "game-day",
@@ -43,7 +43,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         preflight = container(game_day_preflight, timeout="5m")
         run = container(game_day_run, s3=True)
-        # A node drain in the game day may evict this pod, even hours after its start, so it needs many retries.
+        # Allow many retries, because the game day's own node drains may evict this pod, even hours after it started.
         run.retry_strategy = RetryStrategy(
             limit=IntOrString(root="20"),
             expression=WORTH_A_RETRY,
@@ -58,14 +58,14 @@ def build() -> WorkflowTemplate:
             call(game_day_run, run, values={APPROVED: f"{{{{inputs.parameters.{APPROVED}}}}}"})
             call(game_day_report, report)
         with Steps(name="afterwards"):
-            # After a successful run, there is no drill to stop and the report already exists.
+            # Skip both steps after a successful run, which leaves no drill to stop and already has a report.
             call(game_day_stop, stop, when=AFTER_FAILURE)
             call(game_day_late_report, late_report, when=AFTER_FAILURE)
         preflight_outputs = "{{steps.game-day-preflight.outputs.parameters"
         with Steps(name="game-day"):
             call(game_day_preflight, preflight)
             Step(name="approval", template=approval.name, when=f"{preflight_outputs}.needs-approval}}}} == true")
-            # This step runs only if the game day was approved or needed no approval.
+            # The drills start only after any required approval, so `needs-approval` also means "was approved".
             approved = Parameter(name=APPROVED, value=f"{preflight_outputs}.needs-approval}}}}")
             Step(name="drills", template=drills.name, arguments=[approved], when=f"{preflight_outputs}.go}}}} == true")
     return template

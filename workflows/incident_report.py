@@ -29,7 +29,7 @@ def build() -> WorkflowTemplate:
         summary="Collects evidence of a failure and names its cause.",
         description=DESCRIPTION,
         parameters=workflow_parameters([incident_report]),
-        # Evidence disappears, so the run waits neither for the cluster's mutex nor for a free slot.
+        # Evidence of a failure is short-lived, so do not wait for the cluster's mutex or a concurrency slot.
         mutex=None,
         limited=False,
         service_account="tiphys-incidents",

@@ -26,7 +26,7 @@ def output(name: str) -> str:
 
 
 def _at_end(expression: str) -> str:
-    """Return a value that Argo evaluates only when the run ends, because `status` is undefined until then."""
+    """Wrap `expression` so that Argo evaluates it only at the end of the run, when `status` becomes defined."""
     return f"{{{{=status == '' ? '' : {expression}}}}}"
 
 
@@ -104,12 +104,12 @@ def _result_gauge(name: str, help: str, result: str, *runbooks: str, **more: obj
 
 
 def _health_gauge(name: str, help: str, key: str, **more: object) -> Metric:
-    """Return a gauge whose value is both an output of check-cluster and a key in `cluster-metrics`."""
+    """Return a gauge for the `check-cluster` output `key`. The hourly check reads the value from `cluster-metrics`."""
     return _result_gauge(name, help, key, *CHECKS, key=key, **more)
 
 
 def _cluster_gauge(name: str, help: str, key: str) -> Metric:
-    """Return a gauge whose value is only in `cluster-metrics`."""
+    """Return a gauge for a value that has no output of its own. The value is read from `key` in `cluster-metrics`."""
     value = f"{_CLUSTERS} == '' ? '' : fromJSON({_CLUSTERS})[0]['{key}']"
     return Metric(name, help, value, f"{_CLUSTERS} != ''", CHECKS, key=key)
 
@@ -128,7 +128,7 @@ _START_TIME = f"{output('seconds')} == '' ? '' : string(now().Unix() - int(float
 
 
 def _backup(name: str, help: str, value: str) -> tuple[Metric, Metric]:
-    """Return a full-backup metric that is emitted by both templates that can create a backup."""
+    """Return a metric about full backups, for the two templates that can create a backup."""
     has_backup = f"{output('bytes')} != '' && {output('seconds')} != ''"
     return (
         Metric(name, help, value, f"{has_backup} && {_IS_UNFILTERED}", ("backup",)),
@@ -169,7 +169,7 @@ METRICS = (
         JUDGED,
         (*_RUN_LABELS, "verdict"),
     ),
-    # The downtime of an INVALID or ABORTED drill does not reflect its fault.
+    # Omit INVALID and ABORTED drills, because their downtime does not measure the effect of the injected fault.
     Metric(
         "tiphys_write_downtime_seconds",
         _DOWNTIME,
@@ -243,8 +243,8 @@ METRICS = (
     _cluster_gauge(
         "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
     ),
-    # check-cluster emits its end time. Its start time could precede that of an overlapping hourly check, and the
-    # cluster would then look deleted.
+    # `check-cluster` emits its end time, not its start time.
+    # A start time earlier than that of an overlapping hourly check would make the cluster appear to be deleted.
     Metric(
         "tiphys_cluster_seen_timestamp_seconds",
         "Time at which a check last found the cluster or its declaration, as a Unix timestamp.",
@@ -261,7 +261,7 @@ METRICS = (
         (HOURLY_CHECK,),
         per_cluster=False,
     ),
-    # A binlog archiver's run never ends, so schedule-binlogs emits the metrics about the archives.
+    # `schedule-binlogs` emits the archive metrics, because Argo emits metrics when a run ends and archivers never end.
     *(
         _result_gauge(f"tiphys_binlog_{name}", meaning, result, BINLOG_SCHEDULE, per_cluster=False)
         for name, result, meaning in (
@@ -296,7 +296,7 @@ def of_schedule(name: str) -> list[Counter | Gauge]:
 
 
 def of_checked_cluster() -> list[Gauge]:
-    """Return the gauges of the template that the hourly check runs once per cluster.
+    """Return the gauges that the hourly check emits for each cluster.
 
     The gauges take their values from the template's input parameters.
     """

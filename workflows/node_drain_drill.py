@@ -33,7 +33,7 @@ def build() -> WorkflowTemplate:
         question="Approve draining this node?",
         found=["node"],
         affinity=_avoid_node("{{inputs.parameters.node}}"),
-        # The preflight reports the age of the newest backup, if S3 is configured.
+        # Pass the optional S3 settings, so that the preflight can report the age of the newest backup.
         preflight_options={"s3": True, "s3_needed": False},
         service_account="tiphys-drains",
     )

@@ -31,11 +31,11 @@ ACCOUNT = "tiphys-notify"
 HOOK = f"{NOTIFY}-hook"
 
 DEADLINE_SECONDS = 120
-"""Deadline of the pod, including its image pull. The run keeps its mutex until the pod has ended."""
+"""Deadline of the `notify` pod, including the image pull. The run holds its mutex until this pod has finished."""
 
 HAS_FAILED = "workflow.status == 'Failed' || workflow.status == 'Error'"
 
-# Argo fails a run whose hook expression cannot be evaluated, so this one uses no variable that can be absent.
+# Use only variables that are always defined, because Argo fails a run if its hook expression cannot be evaluated.
 _IS_AUTOMATIC_REPORT = (
     "workflow.status == 'Succeeded' && "
     f"""workflow.labels.json matches '"{TRIGGER_LABEL}":"({"|".join(INCIDENT_TRIGGERS)})"'"""
@@ -65,8 +65,8 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
         templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_call(handler, spec), _step(AFTER_FAILURE)])]))
         spec.on_exit = HOOK
     else:
-        # Wrap the container in a steps template. Argo propagates an error of the hook's own template to the run, but
-        # not an error of one of its steps.
+        # Wrap the container in a steps template, so that an error in the notification does not affect the run.
+        # Argo propagates errors from a hook's own template to the run, but not errors from the template's steps.
         templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_step()])]))
         expression = f"{HAS_FAILED} || ({_IS_AUTOMATIC_REPORT})" if name == INCIDENT_TEMPLATE else HAS_FAILED
         spec.hooks = {**(spec.hooks or {}), "notify": LifecycleHook(template=HOOK, expression=expression)}
@@ -78,7 +78,7 @@ def _step(when: str | None = None) -> WorkflowStep:
 
 
 def _call(handler: Template, spec: WorkflowSpec) -> WorkflowStep:
-    """Return a step that runs `handler` with the workflow's parameters, as Argo runs an exit handler."""
+    """Return a step that runs `handler` and passes it the workflow's parameters, as Argo does for an exit handler."""
     known = {each.name for each in (spec.arguments and spec.arguments.parameters) or []}
     inputs = [each.name for each in (handler.inputs and handler.inputs.parameters) or [] if each.name in known]
     values = [Parameter(name=each, value=f"{{{{workflow.parameters.{each}}}}}") for each in inputs]

@@ -19,7 +19,7 @@ from hera.workflows.models import (
 from hera.workflows.models import WorkflowTemplate as WorkflowTemplateModel
 
 NO_DEADLINE_SECONDS = 10 * 365 * 86400
-"""Ten years, which stands for "no deadline". A value of 0 expires at once, and a pod deadline must fit in 32 bits."""
+"""Ten years, used to mean "no deadline". Zero would expire immediately, and a pod's deadline must fit in 32 bits."""
 
 NO_TIMEOUT = f"{NO_DEADLINE_SECONDS // 3600}h"
 
@@ -34,13 +34,13 @@ class IndependentTemplate(WorkflowTemplate):
     """A WorkflowTemplate whose retries and deadlines do not depend on the controller's defaults."""
 
     def extend(self, spec: WorkflowSpec) -> None:
-        """Let a subclass add templates to the built spec. They get the same explicit values as the others."""
+        """Hook for subclasses to add templates to the spec before the controller's defaults are overridden."""
 
     def build(self) -> WorkflowTemplateModel:
         """Return the model, with an explicit value in each field that must not be inherited."""
         model = super().build()
         assert isinstance(model, WorkflowTemplateModel)
-        # Hera takes the kind from the name of the class.
+        # Set `kind` explicitly, because Hera would use the name of this subclass.
         model = model.model_copy(update={"kind": "WorkflowTemplate"}, deep=True)
         self.extend(model.spec)
         _override_defaults(model.spec)
@@ -51,7 +51,7 @@ class IndependentTemplate(WorkflowTemplate):
 
 def _override_defaults(spec: WorkflowSpec) -> None:
     spec.active_deadline_seconds = spec.active_deadline_seconds or NO_DEADLINE_SECONDS
-    # Reports are artifacts, and must outlive their run.
+    # Disable artifact garbage collection, because reports are artifacts and must outlive their run.
     spec.artifact_gc = spec.artifact_gc or WorkflowLevelArtifactGC(strategy="Never")
     for template in spec.templates or []:
         if template.container:
@@ -62,24 +62,24 @@ def _override_defaults(spec: WorkflowSpec) -> None:
         elif template.name == spec.on_exit:
             _protect_exit_handler(template)
         elif template.steps or template.dag:
-            # An inherited strategy would repeat all steps of this template, including one that injects a fault.
+            # Override any inherited retry strategy, which would repeat all of the steps, including a fault injection.
             template.retry_strategy = _complete(template.retry_strategy)
 
 
 def _complete(strategy: RetryStrategy | None) -> RetryStrategy:
     """Fill in every field that affects retries. If `strategy` is None, return one that never retries."""
     if strategy is None:
-        # If the policy rules out a retry, Argo keeps the failure's message. Otherwise it says "No more retries left".
+        # With `OnTransientError`, Argo keeps a failure's own message instead of reporting "No more retries left".
         strategy = RetryStrategy(limit=IntOrString(root="0"), retry_policy="OnTransientError")
     policy = strategy.retry_policy or ("Always" if strategy.expression else "OnFailure")
     backoff = strategy.backoff or Backoff(duration="1s")
-    # Argo counts maxDuration from the start of the first attempt, and ends later attempts when it has passed.
+    # Override any inherited `maxDuration`. Argo counts it from the first attempt and aborts retries when it expires.
     backoff = backoff.model_copy(update={"max_duration": backoff.max_duration or NO_TIMEOUT})
     return strategy.model_copy(update={"retry_policy": policy, "backoff": backoff})
 
 
 def _protect_exit_handler(handler: Template) -> None:
-    """Prevent failure-only steps from failing the exit handler, which an inherited retryStrategy would then repeat.
+    """Let the exit handler succeed even if a failure-only step fails, so that an inherited retry does not repeat it.
 
     The handler must not have a retryStrategy, even with a limit of 0. Argo identifies exit handler steps by a parent
     whose name ends in ``.onExit``, but a retry attempt is named ``.onExit(0)`` (`IsPartOfExitHandler`). Argo would then

@@ -43,7 +43,7 @@ IMAGE = f"ghcr.io/tiphys/step:{version('tiphys')}"
 """Image of every step, tagged with the package version."""
 
 ARTIFACT_FOLDER = "runs/{{workflow.name}}/{{workflow.uid}}"
-"""Folder in the bucket for a run's artifacts. The UID separates runs that have the same name."""
+"""Folder in the bucket for a run's artifacts. It includes the run's UID, because run names can be reused."""
 
 REPORT_FOLDER = "{{=trimPrefix(trim(trim(inputs.parameters['s3-prefix']), '/') + '/', '/')}}" + ARTIFACT_FOLDER
 """`ARTIFACT_FOLDER` prefixed with the ``s3-prefix`` setting. Use it only in the template of a step with artifacts."""
@@ -59,7 +59,7 @@ ONLY_TEMPORARY = "asInt(lastRetry.exitCode) == 75"
 """Retry condition for steps that must not restart after losing their pod, such as the step that injects a fault."""
 
 TITLE, LINE = "workflows.argoproj.io/title", "workflows.argoproj.io/description"
-"""Annotations that Argo's lists show instead of the name. Argo truncates them at the column width."""
+"""Annotations that the Argo UI shows in lists instead of the object's name, truncated to the column width."""
 
 ABOUT = "tiphys.dev/about"
 """Annotation with the full description in Markdown, used by the docs page and the CLI."""
@@ -69,7 +69,7 @@ PART_OF = {"app.kubernetes.io/part-of": "tiphys"}
 
 _SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 _PROTECTED = {_SAFE_TO_EVICT: "false", "karpenter.sh/do-not-disrupt": "true"}
-# Without this, a pod's emptyDir volume would prevent the cluster autoscaler from removing its node.
+# Without this annotation, a pod's emptyDir volume would prevent the cluster autoscaler from removing its node.
 _EVICTABLE = {_SAFE_TO_EVICT: "true"}
 
 _VARIABLES = {"namespace": "namespace", "workflow": "name"}
@@ -144,7 +144,7 @@ def container(
 
 
 def prefix_input() -> Parameter:
-    """Return the input that `REPORT_FOLDER` needs.
+    """Return the `s3-prefix` input parameter, which a template needs in order to use `REPORT_FOLDER`.
 
     Argo uses the default if the key is absent, and also if the ConfigMap lacks the label
     ``workflows.argoproj.io/configmap-type: Parameter`` (`substituteAndGetConfigMapValue` in workflow/common/util.go).
@@ -154,7 +154,7 @@ def prefix_input() -> Parameter:
 
 
 def _variable(name: str, origin: str, key: str, *, needed: bool = False) -> EnvVar:
-    """Return an environment variable from a ConfigMap or Secret key. Unless `needed`, a missing key leaves it unset."""
+    """Return an environment variable from a ConfigMap or Secret key. The key is optional unless `needed` is true."""
     optional = None if needed else True
     if origin == s3_settings.CONFIG_MAP:
         selector = ConfigMapKeySelector(name=origin, key=key, optional=optional)
@@ -262,7 +262,7 @@ def titled(title: str, parameters: Iterable[str]) -> WorkflowMetadata | None:
 
 
 class _NotifyingTemplate(IndependentTemplate):
-    """A template whose runs report their failures and approval forms."""
+    """A template whose runs send a notification when they fail or wait for approval."""
 
     def extend(self, spec: WorkflowSpec) -> None:
         add_notifications(str(self.name), spec, container)

@@ -1,4 +1,4 @@
-"""Replaces the volume of a secondary with a new copy of the group's data."""
+"""Rebuilds a secondary by deleting its volume and copying the group's data to a new one."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ needs an approval. `dry-run` shows the plan.
 """
 
 PLANNED = ("claim-uid", "errant-gtids")
-"""Options of the rebuild that are outputs of the preflight. They limit it to the losses that the plan showed."""
+"""Preflight outputs that are passed to the rebuild step, so that it discards only the data listed in the plan."""
 
 
 def _planned(name: str) -> str:
@@ -46,7 +46,7 @@ def build() -> WorkflowTemplate:
         undo = container(drill_undo, timeout="5m")
         approval = approval_of("Delete this member's volume, as the output `plan` describes?")
         with Steps(name="afterwards"):
-            # The run writes no test rows, so there is no ledger to clear.
+            # Skip the cleanup of the ledger table, because this runbook writes no test rows.
             call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
         with Steps(name="rebuild"):
             call(rebuild_preflight, preflight)

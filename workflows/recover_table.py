@@ -1,4 +1,4 @@
-"""Brings tables as of a point in time into their live cluster."""
+"""Recovers tables to a point in time and loads them into the live cluster."""
 
 from __future__ import annotations
 
@@ -34,7 +34,8 @@ def build() -> WorkflowTemplate:
         parameters=workflow_parameters([recover_preflight]),
         entrypoint="recover",
         on_exit="afterwards",
-        # A recovery must not queue behind a backup. Only the swap needs the cluster, and it takes the cluster lock.
+        # Use a separate mutex, so that a recovery does not queue behind a backup.
+        # Only the final table swap needs exclusive access to the cluster, and it takes the cluster lock.
         mutex="recover-{{workflow.parameters.cluster}}",
         service_account="tiphys-verifications",
     ) as template:

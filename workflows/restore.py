@@ -57,7 +57,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         find_container = container(
             find_backup, s3=True, backup_key=True, size=READING
-        )  # This step may analyze the binlog archive.
+        )  # The step may need extra memory to analyze the binlog archive.
         clone_container = container(clone_backup, s3=True, backup_key=True, size=MOVING)
         clone_container.service_account_name = "tiphys-clones"
         copy_container = container(create_copy, s3=True, backup_key=True, size=READING)

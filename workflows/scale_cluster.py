@@ -31,6 +31,6 @@ def build() -> WorkflowTemplate:
         container(scale_cluster)
         undo = container(drill_undo, timeout="5m")
         with Steps(name="afterwards"):
-            # This runbook writes no ledger rows, so the handler need not wait for a primary to delete them.
+            # Skip the cleanup of the ledger table, which would wait for a primary. This runbook writes no test rows.
             call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
     return template

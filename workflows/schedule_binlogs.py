@@ -21,7 +21,7 @@ UNLESS_IDLE = (
 def build() -> CronWorkflow:
     """Return the CronWorkflow. It runs every minute, or every 30 minutes while it is labelled as idle.
 
-    It must not have `startingDeadlineSeconds`. Argo would take each skipped minute for a missed run, and would then not
+    It must not have `startingDeadlineSeconds`. Argo would treat each skipped minute as a missed run, and would then not
     register the schedule after a restart (`processNextCronItem` in workflow/cron/controller.go).
     """
     return CronWorkflow(

@@ -1,7 +1,7 @@
 """Builders for CronWorkflows and their templates.
 
 Each CronWorkflow refers to a WorkflowTemplate, because a controller with `templateReferencing: Strict` rejects inline
-templates. It has no cluster parameter. Its step lists the clusters that have opted in.
+templates. The CronWorkflows have no `cluster` parameter. Instead, a step lists the clusters that have opted in.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def for_clusters(
 ) -> CronWorkflow:
     """Return a CronWorkflow that runs a template for each cluster that has opted in.
 
-    The CronWorkflow uses no mutex. Each run that it starts takes its own.
+    The CronWorkflow needs no mutex, because each run that it starts takes its own.
 
     Args:
         template: Name of the WorkflowTemplate to run.
@@ -59,7 +59,8 @@ def for_clusters(
         schedules=[schedule],
         timezone="UTC",
         concurrency_policy="Forbid",
-        # Start a missed run if the controller outage was no longer than this. Run names prevent a second run per day.
+        # After a controller outage, start a missed run up to three hours late.
+        # Run names include the date, so a cluster does not get two runs on the same day.
         starting_deadline_seconds=3 * 3600,
         successful_jobs_history_limit=3,
         failed_jobs_history_limit=5,

@@ -24,7 +24,8 @@ In a cluster of one or two servers, a restart needs `allow-outage`.
 def build() -> WorkflowTemplate:
     """Return the template. Its exit handler rolls back an interrupted change.
 
-    It uses a separate service account, because a Role cannot restrict ConfigMaps by name pattern.
+    The template has its own service account. It must edit the cluster's ConfigMap, and a Role cannot limit that
+    permission to ConfigMap names that match a pattern.
     """
     with runbook(
         "set-config",

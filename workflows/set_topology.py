@@ -28,8 +28,8 @@ MUTEX = "cluster-{{workflow.parameters.cluster}}"
 def build() -> WorkflowTemplate:
     """Return the template.
 
-    It holds the cluster's mutex only during the switch, so that other runs are refused in multi-primary mode instead of
-    waiting for the mutex.
+    It holds the cluster's mutex only during the switch. While the cluster is in multi-primary mode, other runs
+    therefore fail immediately instead of waiting for the mutex.
     """
     with runbook(
         "set-topology",

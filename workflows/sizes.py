@@ -22,20 +22,20 @@ STEP = _size("50m", "128Mi", "512Mi")
 """Resources for an ordinary step. The measured peak is 75 MiB."""
 
 ATTEMPT_BYTES = 1200
-"""Memory per client attempt when checking for lost writes (measured with 240,000 attempts)."""
+"""Memory that the lost-write check needs for each attempted write (measured with 240,000 attempts)."""
 
 MEASURING = _size("250m", "192Mi", "2Gi")
 """Resources for a step that measures outages.
 
-If the step is starved of CPU, its own pauses look like server downtime. It keeps every attempt in memory, about a
-million per hour with the default clients.
+If the step is starved of CPU, its own pauses look like server downtime. It keeps a record of every attempted write in
+memory, about a million per hour with the default clients.
 """
 
 READING = _size("50m", "128Mi", "2Gi")
-"""Resources for a step whose input size is unbounded, such as a drill's measurement or all runs in the namespace."""
+"""Resources for a step that reads input of unbounded size, such as a drill's measurement or a list of all runs."""
 
 RUN_KIB = 380
-"""Memory that reap needs per run, for both the raw and the parsed Workflow (measured with a drill)."""
+"""Memory that the `reap` step needs for each Workflow that it reads, raw and parsed (measured with a drill's run)."""
 
 MOVING = _size("250m", "320Mi", "2Gi")
 """Resources for a step that copies data.

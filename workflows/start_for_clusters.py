@@ -1,4 +1,4 @@
-"""The WorkflowTemplate that the backup, verification and pruning CronWorkflows run."""
+"""The WorkflowTemplate shared by the CronWorkflows for backup, verification and pruning."""
 
 from __future__ import annotations
 

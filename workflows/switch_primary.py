@@ -34,6 +34,6 @@ def build() -> WorkflowTemplate:
         container(switch_primary, size=MEASURING)
         undo = container(drill_undo, timeout="5m")
         with Steps(name="afterwards"):
-            # After a success there is nothing to undo.
+            # Run the undo step only after a failure, because a successful run leaves nothing to clean up.
             call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "false"})
     return template

@@ -32,7 +32,7 @@ verdict is PASS, FAIL, INVALID or ABORTED; the report is HTML, JSON and JUnit XM
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler deletes the scratch cluster and reports on a stopped run."""
+    """Return the template. Its exit handler deletes the scratch cluster and writes a report if the run was stopped."""
     with runbook(
         "verify-backup",
         title="Verify a backup",
@@ -40,7 +40,8 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([verify_prepare]),
         on_exit="afterwards",
-        # The cluster is not changed, so other runs need not wait. Two verifications would only slow each other down.
+        # Use a separate mutex, because a verification does not change the cluster and need not block other runbooks.
+        # Verifications of one cluster still run one at a time, because they would slow each other down.
         mutex="verify-{{workflow.parameters.cluster}}",
         service_account="tiphys-verifications",
     ) as template:
@@ -68,7 +69,7 @@ def build() -> WorkflowTemplate:
         with Steps(name="afterwards") as afterwards, afterwards.parallel():
             cluster = Parameter(name="cluster", value="{{workflow.parameters.cluster}}")
             Step(name="verify-remove", template=remove.name, arguments=[cluster])
-            # A successful run already has a report.
+            # Write a report here only after a failure, because a successful run already has one.
             Step(name="verify-late-report", template=late_report.name, when="{{workflow.status}} != Succeeded")
         with Steps(name="verify-backup"):
             prepare_arguments = [

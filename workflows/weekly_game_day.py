@@ -22,7 +22,7 @@ def build() -> CronWorkflow:
         schedules=["0 10 * * 3"],
         timezone="UTC",
         concurrency_policy="Forbid",
-        # A drill that starts hours late would take the team by surprise.
+        # Start a missed game day at most one hour late, because the team would not expect a drill after that.
         starting_deadline_seconds=3600,
         successful_jobs_history_limit=3,
         failed_jobs_history_limit=5,

@@ -42,7 +42,7 @@ class Drill:
 
 
 def drills(platform: Platform) -> dict[str, Drill]:
-    """Return the drills that the platform's templates support, by name, with drains and other faults interleaved."""
+    """Return the drills that the platform supports, by name. Node drains alternate with the other drills."""
     failover, draining = (_parameters(platform, name) for name in ("failover-drill", "node-drain-drill"))
     faults = [str(value) for value in failover["fault"].get("enum") or []]
     faults.sort(key=lambda name: FIRST.index(name) if name in FIRST else len(FIRST))
@@ -50,7 +50,8 @@ def drills(platform: Platform) -> dict[str, Drill]:
     others = [Drill(name, "failover-drill", {**_known(SHORT, failover), "fault": name}) for name in faults]
     for drill in others:
         if drill.name == "partition":
-            drill.parameters["hold-seconds"] = 8  # A group takes five seconds to detect a lost member.
+            # The partition must outlast the five seconds that a group takes to detect a lost member.
+            drill.parameters["hold-seconds"] = 8
         if drill.name in OUTAGES:
             drill.parameters["allow-outage"] = "true"
     mixed: list[Drill] = []

@@ -1,7 +1,7 @@
 """Finds a platform's processes in /proc, to kill a step's process or to detect leftovers.
 
-A process is killed only if the platform's own records name it, its start time is unchanged at the time of the kill,
-and its environment has this platform's marker variable.
+A process is killed only if it is listed in the platform's records, still has the same start time, and has this
+platform's marker variable in its environment.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ def kill(platform: Platform, victim: Victim) -> bool:
 
 
 def hold_down(platform: Platform, part: str, seconds: float) -> int:
-    """Kill a platform component each time it restarts, for `seconds`. Return the number of kills."""
+    """Keep a platform component down for `seconds` by killing it whenever it restarts. Return the number of kills."""
     count = 0
     for _ in poll(seconds, interval=0.05):
         pid = Record.load(platform.home).parts[part].pid

@@ -18,9 +18,9 @@ from tiphys.local.api.errors import ApiError
 
 MARK = "tiphys.dev/"
 LASTING = ("tiphys.dev/created-with", "tiphys.dev/rebooted-at", "tiphys.dev/about", "tiphys.dev/cluster-selector")
-"""Annotations on clusters and templates that do not come from a drill."""
+"""Permanent annotations on clusters and templates. They are not reported as leftovers of a drill."""
 MAY_NAME_IT = ("events", "workflows", "workflowtaskresults")
-"""Resource kinds that may keep referring to a drill, because they record its history."""
+"""Resource kinds that record history, and may therefore still refer to a drill after it has ended."""
 TAIL = 60_000
 """Number of characters saved from the end of each log when a round fails."""
 
@@ -41,8 +41,8 @@ def marks(objects: dict[str, list[Object]]) -> set[str]:
 class Traces:
     """Finds the leftovers of a drill.
 
-    NetworkPolicies and ConfigMap entries that exist at the start are ignored, except for the drill journal and policies
-    that have a tiphys.dev/ label or annotation.
+    NetworkPolicies and ConfigMap entries that existed before the benchmark are ignored. However, the drill journal and
+    policies with a `tiphys.dev/` label or annotation are always reported.
 
     Raises:
         StepError, ApiError: The platform does not respond.
@@ -135,7 +135,7 @@ def _is_of_cluster(pod: Object, cluster: str) -> bool:
 
 
 def _naming(objects: dict[str, list[Object]], workflow: str) -> list[str]:
-    """Return the objects that refer to the drill, other than its history and its finished pods."""
+    """Return the objects that still refer to the drill, except for history records and finished pods."""
     found = []
     for plural, listed in objects.items():
         if plural in MAY_NAME_IT:

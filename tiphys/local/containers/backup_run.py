@@ -1,9 +1,8 @@
 """The MySQLBackup pod, which dumps a cluster to S3 in MySQL Shell's format and updates the object's status.
 
 Like Oracle's backup job, it connects with the operator's admin account, so dumps include events and triggers. The
-account in the `{cluster}-backup` Secret cannot read those, and Oracle's job does not use it either. Like MySQL Shell's
-dumpInstance(), it excludes the server's system schemas and accounts but includes the cluster metadata and the
-operator's accounts.
+account in the `{cluster}-backup` Secret lacks the privileges to read them. As with MySQL Shell's dumpInstance(), the
+dump excludes the server's system schemas and accounts but includes the cluster metadata and the operator's accounts.
 """
 
 from __future__ import annotations
@@ -84,7 +83,9 @@ class ShellSelection(Selection):
 
 
 def pick_source(pods: Sequence[Mapping[str, Any]], admin: Account) -> tuple[str, str]:
-    """Return the pod name and address of the ONLINE secondary with the shortest applier queue, or of the primary.
+    """Return the pod name and address of the server to back up.
+
+    The ONLINE secondary with the shortest applier queue is preferred. The primary is the fallback.
 
     Raises:
         NoSource: No server is ONLINE.

@@ -1,8 +1,7 @@
 """The entry point of the image that runs all InnoDBCluster containers on a real Kubernetes cluster.
 
-Run it as ``python -m tiphys.local.containers.entrypoint ROLE``. The local kubelet selects a program by image name. With
-this single image, the command selects a role instead, and the entry point executes the program that the local kubelet
-would have started (see `images.launch`).
+Run it as ``python -m tiphys.local.containers.entrypoint ROLE``. The local kubelet selects a program by image name. On a
+real cluster, all containers share this image, so `ROLE` selects the program instead (see `images.launch`).
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ FOLDERS = {
     "/etc/my.cnf.d": Path("/etc/my.cnf.d"),
     AWS_FOLDER: Path(AWS_FOLDER),
 }
-"""The directory to use for each mount path."""
+"""Maps each volume mount path to the directory that the container's program uses for that volume."""
 
 
 class UnknownRole(Exception):

@@ -19,11 +19,11 @@ from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster.names import COMPONENT
 
 PATIENCE_SECONDS = 60.0
-"""How long API calls are retried while the API server is restarting."""
+"""Time limit for retrying API calls while the API server is restarting."""
 
 
 def options(program: str, argv: Sequence[str] | None, *positional: str) -> argparse.Namespace:
-    """Parse --home (omitted on a real cluster), --namespace, --pod and the `positional` arguments."""
+    """Parse `--home` (omitted on a real cluster), `--namespace`, `--pod` and the `positional` arguments."""
     parser = argparse.ArgumentParser(prog=f"python -m tiphys.local.containers.{program}")
     parser.add_argument("--home", type=Path)
     parser.add_argument("--namespace", required=True)

@@ -88,8 +88,8 @@ def _server(
         socket=_socket(run),
         pid_file=run / "mysqld.pid",
     )
-    # These files are stale, because the kubelet starts a container only after its previous run has exited.
-    # mysqld would refuse to start if the PID in the socket's lock file had been reused by another process.
+    # Removing these files is safe, because the kubelet starts a container only after its previous run has exited.
+    # A stale socket lock file prevents mysqld from starting if another process has reused the PID in it.
     for leftover in ("mysql.sock", "mysql.sock.lock", "mysqld.pid"):
         (run / leftover).unlink(missing_ok=True)
     pod_folder = home / "pods" / meta["uid"] if home else Path(gettempdir())

@@ -1,8 +1,8 @@
 """Implement `spec.initDB` by loading a dump or a clone into a cluster's first server before the group is created.
 
 A load matches MySQL Shell's loadDump() as called by Oracle's sidecar. The load uses the operator's admin account,
-is written to the binary log, skips accounts unless `loadUsers` is set, and ignores ``tiphys.json``. Unlike Oracle's, it
-uses the steps' loader, which leaves a record of the load in the `tiphys` schema.
+is written to the binary log, skips accounts unless `loadUsers` is set, and ignores ``tiphys.json``. Unlike Oracle's
+sidecar, this module uses the Tiphys loader, which records the load in the `tiphys` schema.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ from tiphys.local.innodbcluster.sql import Session, SqlError
 THREADS = 4
 RUN = "spec.initDB"
 NO_SUPERVISOR = "local.tiphys.dev/no-supervisor"
-"""Annotation on an InnoDBCluster that makes its server behave like an image in which mysqld cannot restart itself."""
+"""InnoDBCluster annotation that simulates a server image in which mysqld cannot restart itself after a clone."""
 RESTART_FAILED = 3707
 CLONE_SECONDS, RESTART_SECONDS = 24 * 3600, 120
 
 
 class ShellSource:
-    """A view of a dump that hides ``tiphys.json`` and, unless requested, the accounts, as MySQL Shell would."""
+    """Hides the files of a dump that MySQL Shell would not load: ``tiphys.json`` and, by default, the user accounts."""
 
     def __init__(self, inner: Source, users: bool) -> None:
         self.inner, self.place = inner, inner.place
@@ -61,7 +61,7 @@ def load_dump(address: str, spec: InitSpec, files: Mapping[str, str], admin: Acc
     credentials = Credentials(admin.user, admin.password)
     try:
         with Session(admin.user, admin.password, address=address) as session:
-            # The server starts read-only, because a member outside its group must not accept writes.
+            # Enable writes for the load. A server is read-only until it joins its group.
             session.run("SET GLOBAL super_read_only=OFF", "SET GLOBAL read_only=OFF")
         source = ShellSource(S3Source(dump_bucket, spec.place.folder()), bool(spec.options.get("loadUsers")))
         restored = restore_from(
@@ -70,7 +70,7 @@ def load_dump(address: str, spec: InitSpec, files: Mapping[str, str], admin: Acc
             name=spec.place.prefix.rpartition("/")[2],
             only=[],
             parallel=threads,
-            # The fixed name lets a restarted sidecar recognize a load that has already finished.
+            # Use a fixed run name, so that a restarted sidecar can detect that the load has already finished.
             workflow=RUN,
         )
         with Session(admin.user, admin.password, address=address) as session:
@@ -81,9 +81,9 @@ def load_dump(address: str, spec: InitSpec, files: Mapping[str, str], admin: Acc
 
 
 def clone(address: str, spec: CloneSpec, password: str, admin: Account) -> bool:
-    """Replace the server's data with the donor's. Return False if the server ended with error 3707.
+    """Replace the server's data with a clone of the donor. Return False if CLONE fails with error 3707.
 
-    That error means that the data is complete, but mysqld has no supervisor. Here the kubelet restarts it.
+    Error 3707 means that all data was copied, but mysqld could not restart itself. The kubelet then restarts mysqld.
 
     Raises:
         SqlError: The clone failed.
@@ -106,10 +106,10 @@ def clone(address: str, spec: CloneSpec, password: str, admin: Account) -> bool:
 def finish_clone(address: str, root: Account, admin: Account, recovery: Account) -> None:
     """Reset the operator's accounts and drop the donor's metadata when the server has restarted.
 
-    Like Oracle's sidecar, this logs in with the new cluster's root password, which it does not reset.
+    Like Oracle's sidecar, this function logs in with the new cluster's root password and does not reset that password.
 
     Raises:
-        SqlError: The donor had another root password, or the server did not restart.
+        SqlError: The donor has a different root password, or the server did not restart.
     """
     for _ in (attempts := poll(RESTART_SECONDS, interval=0.5)):
         try:

@@ -19,7 +19,8 @@ from tiphys.local.mysql.versions import resolve
 def prepare(data: Path, mysql: MySQL, settings: Sequence[str] = ()) -> bool:
     """Initialize the data directory `data` if it is empty. Return whether it was initialized.
 
-    The copy is atomic, so an interrupted attempt leaves files only in a sibling directory, which is removed here.
+    A template data directory is copied next to `data` and then renamed. Partial copies from interrupted attempts are
+    removed first.
     """
     for leftover in data.parent.glob(f".{data.name}.part-*"):
         shutil.rmtree(leftover, ignore_errors=True)
@@ -34,7 +35,7 @@ def initial_settings(folder: str) -> list[str]:
     files = sorted(Path(folder).glob("*.cnf")) if folder else []
     found = {name: value for file in files for name, value in settings_of(file.read_text()).items()}
     settings = [f"{name}={found[name]}" for name in INITIAL if found.get(name, "").isalnum()]
-    # Other values need their own template directory, which the read-only image mysql-local cannot create.
+    # Omit default values, so that the existing template directory is used. A read-only image cannot create a new one.
     return [setting for setting in settings if setting not in ("innodb_page_size=16384", "lower_case_table_names=0")]
 
 

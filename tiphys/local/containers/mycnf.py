@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tiphys.local.innodbcluster.names import SERVER_PORT, group_address, group_port
 
-# These settings reduce resident memory from 548 MB to 280 MB for laptops (measured on an idle MySQL 9.7.4).
+# These settings are meant for laptops. They reduce the resident memory of an idle MySQL 9.7.4 from 548 MB to 280 MB.
 # The tables that monitoring and drills read (replication_*, threads, data locks, statement digests) stay enabled.
 # The Performance Schema history tables are small, and memory instrumentation is turned off.
 # The cluster's own settings are included later and take precedence.
@@ -101,10 +101,11 @@ def compose(identity: Identity, include: Path | None) -> str:
 
 
 def _group_settings(address: str) -> dict[str, object]:
-    """Return the group communication settings. Local members use the admin port, as `group_port` explains."""
+    """Return the group communication settings. The local platform uses mysqld's admin port (see `group_port`)."""
     local_address = {"loose_group_replication_local_address": group_address(address)}
     if ipaddress.IPv4Address(address).is_loopback:
         admin_settings = {"admin_address": "127.0.0.1", "admin_port": group_port(address)}
         return {**admin_settings, **local_address, "loose_group_replication_ip_allowlist": "127.0.0.0/8"}
-    # Pods can have any address on a real cluster. Access to the group is controlled by the members' MySQL account.
+    # Allow all addresses, because pod IPs on a real cluster are unpredictable.
+    # Members must still authenticate with a MySQL account to join the group.
     return {**local_address, "loose_group_replication_ip_allowlist": "0.0.0.0/0"}

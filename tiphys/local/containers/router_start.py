@@ -72,7 +72,7 @@ use_gr_notifications=0
 
 
 def state(group: str, addresses: Sequence[str]) -> str:
-    """Return the initial state file, which lists the metadata servers. Router keeps it up to date afterwards."""
+    """Return Router's initial state file, which lists the metadata servers. Router updates the file as it runs."""
     servers = [f"mysql://{address}:{names.SERVER_PORT}" for address in addresses]
     cache = {"group-replication-id": group, "cluster-metadata-servers": servers}
     return json.dumps({"metadata-cache": cache, "version": "1.0.0"})

@@ -38,12 +38,12 @@ class ServerNotReady(Exception):
 
 
 def configure(address: str, socket: str, root: Account, admin: Account, recovery: Account) -> str:
-    """Create the server's local accounts if they are missing. Return a description of the state that was found.
+    """Create the server's local accounts if they are missing, and return a description of the server's prior state.
 
     A server that accepts the operator's account is already configured. A new server accepts root without a password
     through the socket. As with Oracle's operator (9.1.0-2.2.2, sidecar_main.py, bootstrap), a server with the metadata
     of an earlier cluster of the same name is not reconfigured. It keeps its old passwords and rejects the operator.
-    Only the recovery account gets a new password, because MySQL Shell always resets it.
+    Only its recovery account gets a new password, because MySQL Shell always resets that password.
 
     Raises:
         ServerNotReady: The server is not responding yet, or cannot be modified in its current state.
@@ -80,9 +80,9 @@ def configure(address: str, socket: str, root: Account, admin: Account, recovery
 
 
 def _load_dump(kube: PodsKube, pod: str, root: Account, admin: Account, recovery: Account) -> None:
-    """Apply initDB to a new cluster's first server. On failure, the sidecar exits and is restarted."""
+    """Load the `initDB` data into a new cluster's first server. On failure, the sidecar exits and is restarted."""
     cluster = kube.cluster(kube.get("pods", pod)["metadata"]["labels"][names.LABEL_CLUSTER])
-    # The loader is imported only after this check, so that all other sidecars can start without it.
+    # Import the dump loader only after this check, so that sidecars with nothing to load do not depend on it.
     if not (cluster["spec"].get("initDB") and pod.endswith("-0")):
         return
     from tiphys.local.containers import init_db
@@ -95,7 +95,7 @@ def _load_dump(kube: PodsKube, pod: str, root: Account, admin: Account, recovery
         address = os.environ["POD_IP"]
         with Session(admin.user, admin.password, address=address) as session:
             if session.rows(_HAS_METADATA) != [(0,)]:
-                return  # Oracle's sidecar takes any server with metadata for a configured one.
+                return  # Like Oracle's sidecar, treat a server that has cluster metadata as already configured.
         log_event("initDB", donor=f"{spec.host}:{spec.port}")
         restarted = init_db.clone(address, spec, kube.secret(spec.secret)["rootPassword"], admin)
         annotations = kube.cluster(cluster["metadata"]["name"])["metadata"].get("annotations") or {}

@@ -58,8 +58,8 @@ class Visits:
 
         Raises:
             mysql.connector.Error: The write or the read failed.
-            TimeoutError: No connection became free in time. Without this timeout, abandoned requests would be served
-                first after an outage and would delay the clients that are still waiting.
+            TimeoutError: No connection became free in time. The timeout keeps abandoned requests from piling up during
+                an outage and delaying later requests.
         """
         async with asyncio.timeout(TURN_SECONDS):
             await self._free.acquire()
@@ -105,7 +105,7 @@ def application(visits: Visits) -> web.Application:
     async def front(request: web.Request) -> web.Response:
         try:
             number, server = await visits.visit()
-        except (mysql.connector.Error, OSError) as error:  # a TimeoutError is an OSError
+        except (mysql.connector.Error, OSError) as error:  # OSError includes TimeoutError
             print(f"visit failed: {str(error) or 'no database connection was available'}", file=sys.stderr, flush=True)
             return _page(503, "The database is unavailable", "Please try again in a moment.")
         return _page(200, f"Visit {number}", f"Written and read back on server {server}.")

@@ -37,7 +37,7 @@ def root_account(secret: dict[str, str]) -> Account:
 def _with_password(account: Account) -> list[Statement]:
     return [
         ("CREATE USER IF NOT EXISTS %s@%s IDENTIFIED BY %s", (account.user, account.host, account.password)),
-        # In data from an earlier cluster, the account may exist with a different password.
+        # Reset the password too, because the account may already exist in data left by an earlier cluster.
         ("ALTER USER %s@%s IDENTIFIED BY %s", (account.user, account.host, account.password)),
     ]
 
@@ -103,7 +103,7 @@ def refuse_earlier_cluster(session: Session, group_name: str) -> None:
     try:
         found = session.rows(f"SELECT cluster_id FROM {SCHEMA}.clusters WHERE cluster_id <> %s", (group_name,))
     except SqlError as error:
-        if error.errno not in (1049, 1146):  # unknown database, unknown table
+        if error.errno not in (1049, 1146):  # ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE
             raise
         return
     if found:

@@ -15,7 +15,7 @@ OPTIONS = (*LISTS, "threads", "bytesPerChunk")
 """The supported options of MySQL Shell's dumpInstance(). Any other option is an error."""
 
 LOAD_OPTIONS = ("threads", "loadUsers", "progressFile")
-"""The supported options of MySQL Shell's loadDump(). The operator itself sets progressFile to an empty value."""
+"""The supported options of MySQL Shell's loadDump(). The operator always sets `progressFile` to an empty string."""
 
 
 @dataclass(frozen=True)
@@ -23,8 +23,8 @@ class S3Location:
     """An S3 location as specified in the operator's custom resources.
 
     Attributes:
-        prefix: Key prefix without a trailing slash. For a backup profile it contains all dumps, and for initDB it is
-            the dump itself.
+        prefix: Key prefix without a trailing slash. In a backup profile, this is the parent directory of all dumps. In
+            `initDB`, it is the directory of one dump.
         secret: Name of the Secret that contains the ``~/.aws`` files ``config`` and ``credentials``.
         profile: The AWS profile to use from those files.
         endpoint: Endpoint URL, or an empty string for Amazon S3.
@@ -115,7 +115,7 @@ def parse_backup(backup: Mapping[str, Any], cluster: Mapping[str, Any]) -> Backu
 
 @dataclass(frozen=True)
 class CloneSpec:
-    """The donor in `initDB.clone`. `secret` names the Secret whose key rootPassword has the user's password."""
+    """The donor in `initDB.clone`. The user's password is in the `rootPassword` key of the Secret named `secret`."""
 
     user: str
     host: str

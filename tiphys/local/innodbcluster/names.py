@@ -11,7 +11,7 @@ LABEL_CLUSTER = "mysql.oracle.com/cluster"
 LABEL_ROLE = "mysql.oracle.com/cluster-role"
 LABEL_TYPE = "mysql.oracle.com/instance-type"
 LABEL_BACKUP = "tiphys.dev/mysqlbackup"
-"""Label that holds the name of the MySQLBackup that a backup pod belongs to."""
+"""Label on a backup pod that contains the name of its MySQLBackup."""
 ANNOTATION_MEMBERSHIP = "mysql.oracle.com/membership-info"
 ANNOTATION_CREATION = "kopf.zalando.org/on_pod_create"
 """Annotation in which kopf, the operator's framework, tracks a server pod's setup until it is complete."""
@@ -79,7 +79,7 @@ def group_address(address: str) -> str:
 
 
 _GROUP_PORTS = range(13000, 32768)
-"""Ports below Linux's ephemeral range (32768 and up) and above the ports that other servers commonly use."""
+"""Port range for group communication. It avoids common server ports and Linux's ephemeral range (32768 and up)."""
 
 
 def group_port(address: str) -> int:

@@ -38,7 +38,7 @@ class Session:
             SqlError: The connection failed.
         """
         endpoint: dict[str, Any] = {"unix_socket": socket} if socket else {"host": address, "port": 3306}
-        # `Connection` (TCP only) shares a TLS context, but the driver reloads the CA certificates every time.
+        # Over TCP, use `Connection`, which reuses one TLS context instead of reloading the CA certificates each time.
         connect = MySQLConnection if socket else Connection
         self._connection = connect(
             **endpoint,

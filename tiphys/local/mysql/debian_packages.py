@@ -21,7 +21,7 @@ PROGRAMS = ("apt-get", "apt-config", "dpkg-deb", "dpkg")
 SPACE_NEEDED = 1_200_000_000
 """Disk space in bytes required to download and unpack the packages, including a safety margin."""
 
-# Clear the hooks from the system's apt configuration, because they operate on the system's cache.
+# Disable the hooks inherited from the system's apt configuration, because they operate on the system's cache.
 CONFIGURATION = """\
 #clear APT::Update::Pre-Invoke;
 #clear APT::Update::Post-Invoke;
@@ -66,7 +66,7 @@ def download(packages: list[str], target: Path, progress: Report) -> dict[str, s
     """Download `packages` and their dependencies and unpack them into `target`.
 
     Args:
-        target: Directory to create. It must be on the file system where the files will stay.
+        target: Directory to create. It must be on the same file system as the files' final location.
 
     Returns:
         The version of each unpacked package, by name.

@@ -39,7 +39,7 @@ class Source:
     def for_suite(self, suite: str, keyring: str) -> str:
         """Return a deb822 stanza for `suite` on this mirror. Use `keyring` if the source does not specify a key."""
         signed_by = self.signed_by or keyring
-        # apt reads a file: mirror in place, but copies packages from a copy: mirror into its own cache.
+        # Use the `copy:` scheme instead of `file:`, so that apt copies the packages into its cache.
         uri = self.uri.replace("file:", "copy:", 1) if self.uri.startswith("file:") else self.uri
         return f"Types: deb\nURIs: {uri}\nSuites: {suite}\nComponents: main\nSigned-By: {signed_by}\n"
 
@@ -85,13 +85,13 @@ def stanza_sources(text: str) -> Iterator[Source]:
 def archive_sources(sources: list[Source]) -> list[Source]:
     """Return the sources that appear to be the distribution's main archive, without duplicate mirrors.
 
-    The security archive is excluded because it has no complete suite. Vendor archives are recognized by a missing
-    ``main`` component or by their own key. A wrong guess costs only one failed download.
+    The security archive is excluded because it has no complete suite. A source is assumed to be a third-party archive
+    if it has no ``main`` component or has its own signing key. A wrong guess costs only one failed download.
     """
     by_uri: dict[str, Source] = {}
     for source in sources:
         security = any(suite.endswith(("-security", "/updates")) for suite in source.suites)
-        # A vendor keyring indicates a vendor archive, regardless of its component names.
+        # A source with a non-Debian keyring is a third-party archive, even if it has a `main` component.
         from_vendor = source.signed_by.startswith("/") and "debian" not in Path(source.signed_by).name
         if "main" in source.components and not security and not from_vendor:
             if source.uri.startswith("cdrom:"):

@@ -110,7 +110,7 @@ def _fetch(progress: Report) -> None:
     """Download the packages into a temporary directory and rename it to the final path when it is complete."""
     folder = _folder()
     folder.parent.mkdir(parents=True, exist_ok=True)
-    # The caller holds the lock, so any temporary directory is left over from a failed attempt.
+    # Remove temporary directories left by failed downloads. None is in use, because the caller holds the lock.
     for leftover in folder.parent.glob("mysql.part-*"):
         shutil.rmtree(leftover, ignore_errors=True)
     part = Path(tempfile.mkdtemp(dir=folder.parent, prefix="mysql.part-"))
@@ -192,7 +192,7 @@ def copy_data(target: Path, mysql: MySQL | None = None, settings: Sequence[str] 
             capture_output=True,
         )
         part.chmod(0o750)
-        part.replace(target)  # also succeeds if the target is an empty directory
+        part.replace(target)  # rename(2) can replace an existing directory if it is empty
     finally:
         shutil.rmtree(part, ignore_errors=True)
 

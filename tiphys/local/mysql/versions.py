@@ -124,7 +124,7 @@ def resolve(image: str) -> Choice:
 
 
 def default_version() -> str:
-    """Return the MySQL version to use if a cluster specifies none. Prefer the default installation, then `TESTED`."""
+    """Return the default MySQL version for clusters: the installed version, or `TESTED` if MySQL is not installed."""
     try:
         return installed()[0].version
     except MySQLUnavailable:

@@ -23,7 +23,8 @@ from tiphys.local.process.service import run_part
 from tiphys.local.process.settings import Settings
 
 log = logging.getLogger(__name__)
-logging.getLogger("mysql.connector").setLevel(logging.WARNING)  # the driver logs its plugin at every login
+# Silence the driver, which logs the name of its authentication plugin at every login.
+logging.getLogger("mysql.connector").setLevel(logging.WARNING)
 
 
 class Operator:

@@ -1,4 +1,4 @@
-"""Deleted pods that the operator abandons, which keep their finalizers until a user removes them.
+"""Track deleted pods that the operator abandons. These pods remain until a user removes their finalizers.
 
 Oracle's operator diagnoses the cluster when a server pod is deleted. If it finds two primaries, which can happen during
 a failover, it raises an error that is never retried (9.1.0-2.2.2, ``on_pod_deleted`` and ``repair_cluster``).
@@ -13,7 +13,7 @@ from tiphys.local.operator.member import Member
 
 
 class AbandonedPods:
-    """Records the cluster status that was first diagnosed after each pod's deletion."""
+    """Records, for each deleted pod, the first cluster status diagnosed after the deletion."""
 
     def __init__(self) -> None:
         self._diagnosed: dict[str, str] = {}

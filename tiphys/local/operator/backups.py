@@ -53,7 +53,7 @@ class BackupController:
         if not any(_belongs_to_job(pod, output) for pod in self._pods.objects.values()):
             await self._create_job(obj, output)
             return None
-        # A pod writes the final status before it exits, so read the live objects instead of the possibly stale cache.
+        # Bypass the cache, which may not yet contain the final status that a backup pod writes just before it exits.
         pods = [pod for pod in await self._kube.list("pods", key[0], labels=f"job-name={output}")]
         if pods and all((pod.get("status") or {}).get("phase") in ("Failed", "Succeeded") for pod in pods):
             current = await self._kube.get("mysqlbackups", key[1], key[0])
@@ -106,7 +106,7 @@ def _exit_description(pod: Mapping[str, Any]) -> str:
 
 
 def backup_job(obj: Mapping[str, Any], spec: BackupSpec, cluster: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the Job that runs the dump. Like Oracle's, it sets no backoffLimit, so failed pods are replaced."""
+    """Return the Job that runs the dump. Like Oracle's Job, it has no `backoffLimit`, so failed pods are replaced."""
     meta = obj["metadata"]
     owner = {"apiVersion": "mysql.oracle.com/v2", "kind": "MySQLBackup", "name": meta["name"], "uid": meta["uid"]}
     profile = obj["spec"].get("backupProfile") or {}

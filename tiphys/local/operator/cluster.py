@@ -43,8 +43,8 @@ INVALID_POLL_SECONDS = 10.0
 EXPULSION_POLL_SECONDS = 0.1
 """Reconcile interval while a crashed server is waiting to be expelled.
 
-The other members try to reconnect to it with an increasing back-off. With MySQL's defaults, one attempt comes less than
-a second after the expulsion, and the next comes 7 s later.
+The interval is short so that the server can rejoin in time for the other members' next attempt to reconnect to it. With
+MySQL's defaults, one attempt comes less than a second after the expulsion, and the next comes 7 s later.
 """
 
 
@@ -78,7 +78,7 @@ class ClusterController:
                 with suppress(TimeoutError):
                     await asyncio.wait_for(self.wake.wait(), interval)
                 if self.wake.is_set():
-                    await asyncio.sleep(0.05)  # let a burst of events settle
+                    await asyncio.sleep(0.05)  # handle a burst of events in a single reconcile
         finally:
             for task in context.tasks.values():
                 task.cancel()
@@ -111,7 +111,8 @@ class ClusterController:
         if not deleting:
             await self._add_finalizers(cluster, pods, members)
             if has_many_primaries(members):
-                return POLL_SECONDS  # in multi-primary mode, MySQL Shell only reports a metadata mismatch
+                # Do nothing in multi-primary mode, where MySQL Shell would only report a metadata mismatch.
+                return POLL_SECONDS
         diagnosis = diagnose(members, created, deleting)
         primary_unregistered = not deleting and is_blind(diagnosis)
         if primary_unregistered:
@@ -159,7 +160,7 @@ class ClusterController:
 
     async def _read_members(self, pods: list[dict[str, Any]]) -> list[Member]:
         unprobed = [from_pod(pod, None, going_since(pod)) for pod in pods]
-        # The operator's account does not exist on a server until its sidecar has finished.
+        # Query only configured servers, because the operator's account does not exist until the sidecar creates it.
         addresses = {m.uid: m.address for m in unprobed if m.address and m.running and m.configured}
         if not addresses:
             return unprobed

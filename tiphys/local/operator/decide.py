@@ -10,7 +10,7 @@ from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.member import IN_GROUP, Member
 
 STOP_SECONDS = 10.0
-"""Timeout for removing a deleted pod's server from its group. The server is then allowed to shut down anyway."""
+"""Timeout for removing a deleted pod's server from its group. After the timeout, the server may shut down anyway."""
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,7 @@ class AllowShutdown:
 
 @dataclass(frozen=True)
 class AllowDeletion:
-    """Action that lets a pod be removed, because the operator has finished handling its deletion."""
+    """Action that allows a pod's removal after the operator has finished handling its deletion."""
 
     member: Member
 
@@ -100,12 +100,11 @@ def _decide_for_deleted(member: Member, diagnosis: Diagnosis, deleting: bool) ->
         return AllowDeletion(member) if member.held else None
     view = member.view
     can_leave = view and (view.in_group or view.starting or view.state == "ERROR") and not view.rejoining
-    # If the whole cluster is being deleted, there are no remaining members to notify.
-    # Each server leaves the group as it shuts down.
+    # Skip the explicit leave if the whole cluster is being deleted. Each server leaves the group as it shuts down.
     if can_leave and not deleting and member.deleting < STOP_SECONDS:
         return Leave(member)
     if view is None and member.running and not deleting and member.deleting < STOP_SECONDS / 2:
-        return None  # the server may have missed only one probe
+        return None  # Wait briefly, in case the server has missed only a single probe.
     # The replacement pod joins as a new member, so wait for a primary to remove the old member from the metadata.
     registered = not diagnosis.status or any(item.label == member.name for item in diagnosis.registered)
     if registered and not deleting and member.deleting < STOP_SECONDS:
@@ -130,12 +129,12 @@ def _decide_for_joining(member: Member, diagnosis: Diagnosis) -> Action | None:
         return SetSeeds(member, expected_seeds) if view.state == "ONLINE" and view.seeds != expected_seeds else None
     if is_listed:
         # The group has not yet noticed that the server's previous process exited.
-        # A join from the same address would only block until the old incarnation is expelled.
+        # Do not join yet, because the join would block until the group has expelled the server's old incarnation.
         return None
     if not group.gtids.contains(view.gtids):
         errant_count = len(group.gtids.union(view.gtids)) - len(group.gtids)
         return Errant(member, errant_count)
     registered = {item.uuid for item in diagnosis.registered}
     if view.uuid in registered and not member.ready:
-        return None  # the operator notices a missing member only after its pod is Ready again
+        return None  # A former member is rejoined only after its pod is Ready again.
     return Join(member, rejoin=view.uuid in registered)

@@ -52,7 +52,7 @@ def diagnose(members: Sequence[Member], created: bool, deleting: bool) -> Diagno
     views = {member.name: member.view for member in members if member.view is not None}
     quorum_views = [view for view in views.values() if view.has_quorum]
     primaries = {peer.uuid for view in quorum_views for peer in [view.own] if peer and peer.role == "PRIMARY"}
-    if not primaries:  # the primary is unresponsive, but the other members may still list it
+    if not primaries:  # If the primary is unresponsive, look for it in the other members' views.
         primaries = {uuid for view in quorum_views if (uuid := _primary(view))}
     group = _group(quorum_views, primaries) if len(primaries) == 1 else None
     states = {peer.uuid: peer.state for peer in group.peers} if group else {}
@@ -75,12 +75,12 @@ def has_many_primaries(members: Sequence[Member]) -> bool:
 
 
 def observed_states(members: Sequence[Member], diagnosis: Diagnosis) -> dict[str, str]:
-    """Return each server's state by pod UID. The cluster status is updated only when one of these changes.
+    """Return each server's state by pod UID. The cluster status is updated only when a server's state changes.
 
-    The operator notices a failed member only when its pod is Ready again or its deletion has been handled. A new member
-    counts once it is in the metadata. The status can therefore lag by half a minute, and it keeps the value computed at
-    the last change. It is also computed before an empty server joins, so a cluster whose member is being rebuilt is
-    ONLINE, with one member less.
+    The operator notices a failed member only when its pod is Ready again or its deletion has been handled. It notices a
+    new member only when that member is in the metadata. The status can therefore lag by half a minute. While a member
+    is being rebuilt, the status is ONLINE with one member fewer, because it was computed before the empty server
+    joined.
     """
     registered = {item.uuid for item in diagnosis.registered}
     online = diagnosis.online if diagnosis.group else [m.name for m in members if m.view and m.view.in_group]
@@ -114,8 +114,8 @@ def _status(members: Sequence[Member], group: View | None, primaries: int) -> st
     for member in members:
         view = member.view
         if view is None:
-            # A server without a process is offline.
-            # A running server that has not left the group is in an unknown state.
+            # An unresponsive server counts as offline if mysqld is not running or has left the group.
+            # Any other unresponsive server counts as unreachable, because its state is unknown.
             has_left = member.deleting is not None and group is not None and member.address not in addresses
             unreachable += member.running and member.configured and not has_left
             offline += member.configured and (has_left or not member.running)

@@ -19,7 +19,7 @@ LEAVE_SECONDS = 30
 """Timeout for leaving a group that can still reach consensus."""
 
 LONGEST_LEAVE = 240
-"""Timeout in seconds for leaving a group that cannot reach consensus. It covers MySQL's two one-minute waits."""
+"""Timeout in seconds for leaving a group that cannot reach consensus. MySQL waits twice, for one minute each."""
 
 CLONE_BYTES = 256 * 1024 * 1024
 """Data size above which an empty member is provisioned by cloning instead of from a donor's binary log."""
@@ -38,7 +38,7 @@ class GroupError(Exception):
 
 def _prepare(session: Session, recovery: Account, group_seeds: str) -> None:
     """Prepare a server for START GROUP_REPLICATION, first resetting anything left by an earlier attempt."""
-    # If the operator was killed while bootstrap_group was ON, the next join would bootstrap a second group.
+    # A killed operator may have left `bootstrap_group` ON. Turn it off, or the next join would start a second group.
     session.run("SET GLOBAL group_replication_bootstrap_group=OFF", NOBODY_FORCED)
     # Store the credentials, so that the member can rejoin automatically after being expelled.
     session.rows(
@@ -97,7 +97,7 @@ def join(address: str, admin: Account, recovery: Account, peers: Sequence[str], 
                 "SELECT COUNT(*) FROM performance_schema.clone_status WHERE state = 'In Progress'"
             )
             if cloning:
-                return  # the server left the group in order to clone, and restarts when it finishes
+                return  # Do not interrupt the clone. The server restarts automatically when the clone finishes.
             session.run("STOP GROUP_REPLICATION")
         _prepare(session, recovery, seeds(peers))
         _match_group_mode(session, peers[0], admin)
@@ -114,7 +114,7 @@ def _match_group_mode(session: Session, peer: str, admin: Account) -> None:
         group_mode = other.rows(MODE)
     if session.rows(MODE) != group_mode:
         ((single, checks),) = group_mode
-        # The two variables cannot both be ON at the same time.
+        # Turn `enforce_update_everywhere_checks` off first, because it conflicts with `single_primary_mode=ON`.
         session.run(f"SET PERSIST {CHECKS}=OFF", f"SET PERSIST {SINGLE}={'ON' if single else 'OFF'}")
         if checks:
             session.run(f"SET PERSIST {CHECKS}=ON")

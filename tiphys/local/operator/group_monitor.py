@@ -18,7 +18,7 @@ class GroupMonitor:
     """Tracks the view change notifications from one cluster's primary.
 
     Args:
-        deaf_seconds: How long view changes are missed after the monitored server exits.
+        deaf_seconds: Time after the monitored server exits during which view changes are ignored.
         now: A monotonic clock that returns seconds.
     """
 
@@ -43,7 +43,7 @@ class GroupMonitor:
             return False
         primary = next((member for member in members if member.view and member.view.uuid == diagnosis.primary), None)
         if primary is None or any(peer.state not in IN_GROUP for peer in group.peers):
-            return False  # the group reports a new view only after expelling an unreachable member
+            return False  # The view does not change until the group has expelled the unreachable member.
         self._followed_server = primary.uid, primary.restarts
         previous_view, self._last_view = self._last_view, (group.view_id, frozenset(group.peers))
         return previous_view != self._last_view

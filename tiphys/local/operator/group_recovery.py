@@ -63,7 +63,7 @@ class GroupRecovery:
             log.debug("bootstrap-delayed", extra={"cluster": spec.name, "reason": decision.reason})
             return
         if context.tasks:
-            return  # a task from before the outage is still running
+            return  # Wait for the tasks that were started before the outage to finish.
         member = decision.member
         assert member.view is not None
         pod = next(pod for pod in pods if pod["metadata"]["uid"] == member.uid)
@@ -91,7 +91,8 @@ class GroupRecovery:
         if intent:
             meta["annotations"][names.ANNOTATION_REBOOT] = f"{time.time():.0f}"
         if version:
-            meta["resourceVersion"] = version  # fail on a concurrent change, so that the decision is made again
+            # If the cluster has changed since it was read, the patch fails and the next reconcile decides again.
+            meta["resourceVersion"] = version
         await self._context.kube.patch("innodbclusters", spec.name, {"metadata": meta}, spec.namespace)
 
     def restore_quorum(self, cluster: Object, members: Sequence[Member], diagnosis: Diagnosis) -> None:

@@ -1,4 +1,4 @@
-"""The state of a server pod and of its MySQL server, on which all operator decisions are based."""
+"""The state of a server pod and its MySQL server. The operator bases all of its decisions on this state."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ class Member:
         ready: Whether the mysqld container passes its readiness probe.
         restarts: Restart count of the mysqld container.
         deleting: Seconds since the pod's deletion was requested, or None if it is not being deleted.
-        guarded: Whether the pod has the membership finalizer, which is removed once it has left its group.
+        guarded: Whether the pod has the membership finalizer, which is removed after the server leaves its group.
         held: Whether the pod has kopf's finalizer, which is removed once the operator has handled its deletion.
         view: The state that the server reported, or None if it did not respond.
     """

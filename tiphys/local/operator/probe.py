@@ -80,7 +80,7 @@ def _metadata(session: Session) -> tuple[ClusterMetadata | None, dict[int, float
     try:
         rows = session.rows(_METADATA)
     except SqlError as error:
-        if error.errno in (1049, 1146):  # unknown database, unknown table
+        if error.errno in (1049, 1146):  # ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE
             return None, {}
         raise
     by_kind: dict[str, list[tuple[object, ...]]] = {"instance": [], "router": [], "cluster": []}
@@ -108,8 +108,8 @@ class Prober:
         """Query servers concurrently, given their addresses by pod UID. A server that times out maps to None.
 
         A hung server blocks its thread until the session times out and is not queried again before then. The other
-        servers are not delayed. The interval grows after each such failure, because every query may leave a stuck
-        connection on the server.
+        servers are not delayed. A hung server is queried less often after each timeout, because every query may leave a
+        stuck connection on the server.
         """
         for uid in [uid for uid in self._sessions if uid not in addresses and uid not in self._pending]:
             self._sessions.pop(uid).close()

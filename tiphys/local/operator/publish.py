@@ -19,8 +19,7 @@ from tiphys.local.operator.member import Member, View, condition
 def membership(member: Member, group: View | None) -> dict[str, Any] | None:
     """Return a member's membership info without timestamps, or None if the group does not list the server.
 
-    The published info therefore stays unchanged while a member is down. A killed primary keeps its PRIMARY label until
-    it rejoins.
+    Nothing is published for a member that is down, so a killed primary keeps its PRIMARY label until it rejoins.
     """
     view = member.view
     peer = next((peer for peer in group.peers if view and peer.uuid == view.uuid), None) if group else None

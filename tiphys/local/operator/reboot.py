@@ -1,7 +1,7 @@
 """Decide which server, if any, can safely bootstrap the group.
 
 Two bootstraps would create two groups that both accept writes. The operator therefore bootstraps only if no group can
-be running, and on one server chosen so that no transaction is lost. It first records the choice in the annotation
+be running, and it chooses a server that has every transaction. It first records the choice in the annotation
 `names.ANNOTATION_BOOTSTRAP`, so that after a restart it does not choose a second server while the first is still
 bootstrapping.
 """
@@ -68,7 +68,7 @@ def choose_seed(
             return Wait("ordinal 0 is not configured yet")
         if first.view and first.view.empty:
             return StartGroup(first)
-        # The server has data from an earlier cluster, so wait for all servers as after an outage.
+        # The server has data from an earlier cluster. Treat this like an outage and wait for all servers.
     missing = _missing(members, expected)
     unresponsive = [name for name, running in missing if running]
     if unresponsive:
@@ -95,7 +95,7 @@ def _blocked_by(intent: BootstrapIntent | None, members: Sequence[Member]) -> Wa
 
 
 def _missing(members: Sequence[Member], expected: int) -> list[tuple[str, bool]]:
-    """Return the name of each server that did not respond, and whether its process is running."""
+    """Return a (name, process is running) pair for each server that did not respond."""
     by_ordinal = {member.ordinal: member for member in members if member.deleting is None}
     missing = []
     for ordinal in range(expected):
@@ -104,7 +104,7 @@ def _missing(members: Sequence[Member], expected: int) -> list[tuple[str, bool]]
             missing.append((f"ordinal {ordinal}", False))
         elif member.view is None or not member.configured:
             missing.append((member.name, member.running))
-    # A terminating pod may still be running the old group.
+    # Also wait for unresponsive terminating pods, because their servers may still be running the old group.
     missing += [(m.name, True) for m in members if m.deleting is not None and m.running and m.view is None]
     return missing
 

@@ -19,7 +19,7 @@ from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.member import Member
 
 RETRY_SECONDS = 60.0
-"""Delay before a failed registration is retried. The retry requires a primary that is in the metadata."""
+"""Delay before a failed registration is retried. The retry succeeds only if the primary is in the metadata."""
 
 
 @dataclass
@@ -28,8 +28,8 @@ class _Newcomer:
 
     Attributes:
         primary: UUID of the server that was primary when this member started to join.
-        online_since: Time at which the member was first seen ONLINE, if it has been.
-        missed_since: Time at which a different primary was first seen, if there has been one.
+        online_since: Time at which the member was first seen ONLINE, or None.
+        missed_since: Time at which a change of primary was first seen, or None.
     """
 
     primary: str | None
@@ -55,7 +55,7 @@ class Registrations:
         return bool(self._new_members)
 
     def awaits(self, diagnosis: Diagnosis) -> bool:
-        """Return whether a member is still recovering or awaiting registration, which blocks other joins."""
+        """Return whether new joins must wait because a member is still recovering or is not registered yet."""
         registered = {item.uuid for item in diagnosis.registered}
         overdue = {uuid for uuid, newcomer in self._new_members.items() if newcomer.missed_since is not None}
         peers = diagnosis.group.peers if diagnosis.group else ()

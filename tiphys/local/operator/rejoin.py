@@ -1,6 +1,6 @@
 """Rejoin members one at a time, and recover a minority group that no member can join.
 
-A group counts a joining member before that member has participated in anything. If the joiner dies or gives up at that
+A group counts a joining member toward its majority before the join is complete. If the joiner dies or gives up at that
 point, a one-member group is left with a hidden second member that is unresponsive and cannot be expelled. The group
 still reports ONLINE but accepts no writes. It rejects a forced quorum (error 4118) and rejects the restarted joiner
 because of its "old incarnation" (error 3092 after a minute). This was observed on MySQL 9.7.4, after a drill that
@@ -25,9 +25,12 @@ from tiphys.local.operator.member import IN_GROUP, Member, View
 FIRST_PAUSE = 1.0
 LONGEST_PAUSE = 30.0
 STUCK_SECONDS = 60.0
-"""Duration of "old incarnation" rejections after which the group is considered stuck. Expulsion takes about 10 s."""
+"""How long a group may reject a member with an "old incarnation" error before it is considered stuck.
+
+A healthy group expels the old incarnation in about 10 s.
+"""
 REFUSED_SECONDS = 15.0
-"""Time window in which to search the log for the cause of a failed join. MySQL retries every six seconds."""
+"""How far back to search the error log for the cause of a failed join. MySQL retries a join every six seconds."""
 ERROR_SECONDS = 30.0
 """How long the operator waits before acting on a server in the ERROR state.
 
@@ -41,7 +44,7 @@ LOST_SECONDS = 60.0
 A server that can reach the other members learns of its expulsion within seconds and rejoins automatically.
 """
 GAP_SECONDS = 15.0
-"""Maximum gap between observations of a server's state. A longer gap resets the timer for that state."""
+"""If a server has not been observed for this long, its time in the current state is counted from zero again."""
 STUCK_TEXT = (
     "Restarting the group, because it rejects a member on account of its old incarnation and cannot expel any member"
 )
@@ -84,7 +87,7 @@ class RejoinAttempts:
         return not in_error or self._has_lasted(join.member, ERROR_SECONDS)
 
     def may_leave(self, lost: Lost) -> bool:
-        """Return whether a server has been missing from its group's member list long enough to force it to leave."""
+        """Return whether a server has been missing from the member list for so long that it must be forced to leave."""
         return self._has_lasted(lost.member, LOST_SECONDS)
 
     def _has_lasted(self, member: Member, seconds: float) -> bool:
@@ -107,7 +110,7 @@ class RejoinAttempts:
             group.join(member.address, admin, recovery, peers, clone)
         except SqlError:
             seconds = self._now() - started
-            # An early rejection followed by a different failure does not indicate a stuck group.
+            # Search only the end of the attempt, because an earlier rejection does not mean that the group is stuck.
             recent_seconds = min(seconds, REFUSED_SECONDS)
             self.note_failure(
                 member.uid, seconds, any(names_old_incarnation(peer, admin, recent_seconds) for peer in peers)
@@ -134,9 +137,9 @@ class RejoinAttempts:
     def is_stuck(self, members: Sequence[Member], diagnosis: Diagnosis, expected: int) -> bool:
         """Return whether the group must be restarted and can be restarted without losing data.
 
-        All of the following must be true. The group has at most half of the cluster's servers. It has rejected an
-        unlisted member for `STUCK_SECONDS`. Every server responds, and the group has all of their transactions. The
-        server that bootstraps the new group then has every acknowledged write.
+        A restart is needed if the group has at most half of the cluster's servers and has been rejecting a server's
+        joins for `STUCK_SECONDS`. A restart is safe if every server responds and none has transactions that the group
+        lacks. The server that bootstraps the new group then has every acknowledged write.
         """
         view = diagnosis.group
         if view is None or not _is_minority(diagnosis, expected):

@@ -1,6 +1,6 @@
-"""Keep kopf's finalizer on Router pods until the operator has seen their deletion, as with Oracle's operator.
+"""Keep kopf's finalizer on each Router pod until its deletion has been observed, as Oracle's operator does.
 
-The controller does not depend on the InnoDBCluster, because the last Router pods may be removed after it.
+The controller does not depend on the InnoDBCluster, because Router pods can outlive their cluster.
 """
 
 from __future__ import annotations

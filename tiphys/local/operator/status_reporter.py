@@ -51,7 +51,7 @@ class StatusReporter:
         view_changed = self._monitor.has_news(members, diagnosis)
         for pod, member in zip(pods, members, strict=True):
             joined = member.uid in self._expected and member.name in diagnosis.online
-            with suppress(ApiError):  # a pod that was just deleted must not prevent updates to the others
+            with suppress(ApiError):  # If a pod was just deleted, continue with the other pods.
                 if view_changed or joined:
                     await publish_member(self._kube, pod, member, diagnosis)
                 if joined:

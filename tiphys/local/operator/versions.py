@@ -29,9 +29,10 @@ OLDEST = (8, 0, 27)
 
 
 def newest() -> tuple[int, int, int]:
-    """Return the newest accepted version. Oracle's operator rejects versions newer than its own.
+    """Return the newest MySQL version that the operator accepts.
 
-    Locally, the limit is the newest installed series, because any of its patch releases can run (see `mysql.versions`).
+    Oracle's operator rejects versions newer than its own. This operator accepts any patch release up to the newest
+    installed release series (see `mysql.versions`).
     """
     try:
         versions = [mysql.version for mysql in installed()]
@@ -80,7 +81,7 @@ def unsupported_reason(version: str) -> str:
 async def apply_version_change(kube: Kube, spec: ClusterSpec, obj: Mapping[str, Any]) -> ClusterEvent | None:
     """Apply a version change to the pod templates, record it, and return the Event to publish.
 
-    The operation is idempotent. If the operator is killed partway, it finds the old record and starts over.
+    The operation is idempotent. The new version is recorded last, so an interrupted change is repeated after a restart.
     """
     recorded = json.loads((obj["metadata"].get("annotations") or {}).get(names.ANNOTATION_SPEC) or "null")
     current = {"version": spec.version, "router": spec.router_version}

@@ -32,8 +32,7 @@ def _server_containers(spec: ClusterSpec, pre_stop_seconds: int) -> list[Object]
         "env": _pod_env(),
         "volumeMounts": [
             *_volume_mounts(("rundir", "/var/run/mysqld"), ("datadir", "/var/lib/mysql")),
-            # The sidecar reads this Secret through the API.
-            # It is mounted only so that the pod's status reports a missing Secret.
+            # The sidecar reads the Secret through the API. This mount only makes the pod fail visibly if it is missing.
             {"name": "rootcreds", "mountPath": "/rootcreds", "readOnly": True},
         ],
     }
@@ -50,7 +49,7 @@ def _server_containers(spec: ClusterSpec, pre_stop_seconds: int) -> list[Object]
             {"name": "gr-xcom", "containerPort": 33061},
         ],
         "lifecycle": {"preStop": {"exec": {"command": ["sh", "-c", stop]}}},
-        # TCP probes are cheap, but a frozen server still accepts connections, so the liveness probe queries the server.
+        # The liveness probe runs `mysqladmin ping`, because a frozen server would still pass a cheaper TCP probe.
         "startupProbe": {**port, "periodSeconds": 1, "failureThreshold": 10000},
         "readinessProbe": {**port, "periodSeconds": 2, "failureThreshold": 3},
         "livenessProbe": {
@@ -68,7 +67,7 @@ def _server_containers(spec: ClusterSpec, pre_stop_seconds: int) -> list[Object]
 
 
 def stateful_set(spec: ClusterSpec, pre_stop_seconds: int) -> Object:
-    """Return the initial StatefulSet for the servers, which shut down `pre_stop_seconds` after a pod's deletion."""
+    """Return the servers' initial StatefulSet. A server shuts down `pre_stop_seconds` after its pod is deleted."""
     init = {
         "name": "initmysql",
         "image": f"{names.SERVER_IMAGE}:{spec.version}",
@@ -122,7 +121,7 @@ def router_deployment(spec: ClusterSpec, replicas: int) -> Object:
             {"name": "mysqlro", "containerPort": names.ROUTER_RO_PORT},
         ],
         # As with Oracle's operator, a Router is ready once it is configured.
-        # Its read-write port closes during a failover, so probing it would remove every Router from the Service.
+        # A probe of the read-write port would fail during a failover and remove every Router from the Service.
         "startupProbe": {
             "exec": {"command": ["test", "-s", names.ROUTER_CONFIG]},
             "periodSeconds": 1,

@@ -124,7 +124,7 @@ def address_conflicts(settings: Settings) -> list[str]:
 
 
 def describe_holder(pid: int | None) -> str:
-    """Return a hint that names the process using an address. If it is a platform, also say how to stop it."""
+    """Describe the process that is using an address. For a Tiphys process, also say how to stop its platform."""
     if pid is None or not (process := read(pid)):
         return ""
     home: Path | None = platform_of(pid)

@@ -37,7 +37,7 @@ def with_free_ports(settings: Settings) -> Settings:
     hosts = {"api_port": settings.api_host, "api_tls_port": settings.api_host, "s3_port": settings.s3_host}
     ports: dict[str, Any] = {name: getattr(settings, name) for name in hosts}
     for name, host in hosts.items():
-        # Binding to port 0 fails only if the address does not exist, as on macOS. `startup.check` reports that case.
+        # Binding to port 0 tests whether the address exists. If it does not, as on macOS, `startup.check` reports it.
         if is_free(host, 0) and not is_free(host, ports[name]) and not listens(host, ports[name], sockets()):
             spare = (port for port in SPARE_PORTS if port not in ports.values() and is_free(host, port))
             ports[name] = next(spare, ports[name])
@@ -64,9 +64,9 @@ def free_network(settings: Settings) -> int:
 
 
 def mysql_port_conflict(settings: Settings) -> str:
-    """Return an error message if another program blocks a MySQL server or Router port, or an empty string."""
+    """Return an error message if another program is using a MySQL or Router port, and an empty string otherwise."""
     for port in MYSQL_PORTS:
-        # No pod uses the API server's address, so only a listener on all addresses can cause this conflict.
+        # Test on the API server's address. No pod uses that address, so a conflict means a listener on 0.0.0.0.
         if not is_free(settings.api_host, port):
             holder = describe_holder(listener(settings.api_host, port))
             return (

@@ -48,7 +48,7 @@ PARTS = (
     Part("engine", "tiphys.local.engine", "workflows"),
     Part("gateway", "tiphys.local.events", "webhooks and sensors"),
 )
-"""All components in startup order. S3 is first because moto is slow to start. S3 then waits for the API server."""
+"""All components in startup order. S3 is first, although it needs the API server, because moto starts slowly."""
 
 FOUNDATION = ("s3", "apiserver")
 """Components that are stopped last, because pods still use them while shutting down."""

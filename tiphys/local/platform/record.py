@@ -23,7 +23,7 @@ STATE_FORMAT = 1
 def tool_version() -> str:
     try:
         return version("tiphys")
-    except PackageNotFoundError:  # running from a source tree that is not installed
+    except PackageNotFoundError:  # Tiphys is running from a source checkout and is not installed.
         return "0"
 
 
@@ -98,7 +98,7 @@ def hold(home: Path, seconds: float = 2.0) -> int | None:
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return handle
-        except BlockingIOError:  # held by another supervisor, or briefly by a call to `is_up`
+        except BlockingIOError:  # Retry, because `is_up` also takes the lock briefly.
             continue
     os.close(handle)
     return None

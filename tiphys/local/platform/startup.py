@@ -244,6 +244,6 @@ async def bring_up(settings: Settings, show: Show) -> Applied | None:
                     f"A request to the API server failed: {failed.exceptions[0]}. See the logs in {settings.logs}"
                 ) from errors
             raise
-        # Check readiness again, because the gateway must open its port once the manifests define an EventSource.
+        # Check readiness again, because the gateway opens its port only after an EventSource has been applied.
         await wait_for_parts(settings, kube, show)
         return applied.result()

@@ -209,7 +209,7 @@ def rendered(status: dict[str, Any]) -> RenderableType:
         phase = Text("Suspended", "yellow") if item["waitsFor"] else item["phase"]
         workflows.add_row(item["name"], phase, item["progress"], age)
     page += [Text(), workflows] if workflows.rows else [Text("No workflow is running.")]
-    # Print these below the table, where long lines are not folded, so that users can copy the commands.
+    # Print the commands for suspended runs below the table, where they are not wrapped and can be copied.
     page += [
         Text(f"{item['name']} {item['waitsFor']}", "yellow") for item in status.get("workflows", []) if item["waitsFor"]
     ]

@@ -30,7 +30,7 @@ STEADY_SECONDS = 60.0
 LOG_LIMIT = 20_000_000
 """Size in bytes above which a component's log is rotated when the component starts."""
 API_SECONDS = 20.0
-"""Timeout for the API server's port to open. The other components then wait for its readiness themselves."""
+"""Timeout for the API server to open its port. The other components check the API server's readiness themselves."""
 
 log = logging.getLogger(__name__)
 
@@ -178,8 +178,9 @@ def part_environment(home: Path, downloads: bool = True) -> dict[str, str]:
         **inherited,
         PLATFORM_VARIABLE: str(home),
         "TIPHYS_HOME": str(home),
-        "TIPHYS_CACHE": str(cache_folder()),  # set explicitly because HOME differs inside containers
-        # Tiphys may be running from a source tree that is not installed.
+        # The default cache path depends on HOME, which is different inside containers.
+        "TIPHYS_CACHE": str(cache_folder()),
+        # Set PYTHONPATH, because Tiphys may be running from a source checkout without being installed.
         "PYTHONPATH": os.pathsep.join(dict.fromkeys(path)),
     }
 

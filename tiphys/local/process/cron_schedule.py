@@ -8,7 +8,10 @@ from datetime import UTC, date, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
 LOOK_AHEAD = timedelta(days=5 * 366)
-"""Search limit for a schedule's next or previous run. Rarer dates, such as Monday 29 February, may be missed."""
+"""How far to search for a schedule's next or previous run.
+
+A date that recurs less often, such as Monday 29 February, may not be found.
+"""
 
 DESCRIPTORS = {
     "@yearly": "0 0 1 1 *",

@@ -77,7 +77,7 @@ def main_pid(base: Path, shim: int) -> int | None:
     """
     try:
         text = Path(f"{base}.pid").read_text()
-        pid = int(text) if text.endswith("\n") else 0  # no newline means the write is incomplete
+        pid = int(text) if text.endswith("\n") else 0  # A PID file without a trailing newline is still being written.
     except (FileNotFoundError, ValueError):
         return None
     stat = read_stat(pid) if pid > 1 else None

@@ -1,4 +1,4 @@
-"""Configurable delays for the local operator, which follows the same steps as Oracle's operator but can be faster."""
+"""Configurable delays that let the local operator run at the speed of Oracle's operator or faster."""
 
 from __future__ import annotations
 

@@ -90,7 +90,7 @@ def _self_and_ancestors() -> set[int]:
 
 
 def with_descendants(roots: Iterable[Process], among: Iterable[Process]) -> list[Process]:
-    """Return `roots` together with their descendants in `among`."""
+    """Return the processes in `roots`, plus the processes in `among` that descend from them."""
     selected = {process.pid: process for process in roots}
     others = [process for process in among if process.pid not in selected]
     while children := [process for process in others if process.parent in selected]:

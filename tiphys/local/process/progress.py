@@ -23,7 +23,7 @@ def shown(title: str, steps: float = 0.25) -> Iterator[Report]:
 
     Args:
         title: Name of the whole operation.
-        steps: Fraction of progress between log lines if stderr is not a terminal.
+        steps: If stderr is not a terminal, log a line each time progress advances by this fraction.
     """
     if not sys.stderr.isatty():
         yield _log_reporter(title, steps)

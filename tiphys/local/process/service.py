@@ -22,7 +22,7 @@ from typing import Any
 from tiphys.local.process.settings import PLATFORM_VARIABLE, default_home
 
 _STANDARD_ATTRIBUTES = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
-_PR_SET_PDEATHSIG = 1  # <linux/prctl.h>
+_PR_SET_PDEATHSIG = 1  # defined in <linux/prctl.h>
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -78,7 +78,7 @@ def run_part(part: str, run: Callable[[Path], Coroutine[Any, Any, int | None]], 
 
 def run_until_signal(part: str, work: Coroutine[Any, Any, int | None]) -> int:
     """Run `work` as the component `part` until it returns or receives a stop signal. Return the exit code."""
-    # Keep new files private, because the platform directory may be an existing one that other users can read.
+    # Create files with owner-only permissions, because other users may be able to read the platform directory.
     os.umask(0o077)
     log_json_lines(part)
     return asyncio.run(_run_until_signal(work))

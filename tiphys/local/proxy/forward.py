@@ -39,7 +39,7 @@ class Side(asyncio.BufferedProtocol):
         """Pair this side with `peer` and forward any data that either side has already received."""
         self.peer, peer.peer = peer, self
         sides = (self, peer)
-        # Forward all data before any EOF, because an EOF on both sides closes both transports.
+        # Forward pending data in both directions first, because forwarding both EOFs closes the connection.
         for side in sides:
             side._forward_pending()
         for side in sides:
@@ -52,7 +52,8 @@ class Side(asyncio.BufferedProtocol):
         if not self._eof:
             self.transport.resume_reading()
         if self._pending:
-            self.peer.transport.write(self._pending)  # must follow resume_reading, because the write may pause reading
+            # Write after `resume_reading`, which would otherwise undo a pause caused by this write.
+            self.peer.transport.write(self._pending)
             self._pending = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -79,7 +80,8 @@ class Side(asyncio.BufferedProtocol):
         if self.peer and self.peer.transport and not self.peer.transport.is_closing():
             self.peer.transport.write_eof()
             if self.peer._eof:
-                return False  # Both directions are done. asyncio closes this side; connection_lost closes the peer.
+                # Both sides have sent EOF. asyncio closes this side, and `connection_lost` then closes the peer.
+                return False
         return True
 
     def pause_writing(self) -> None:
@@ -162,8 +164,7 @@ class Listener:
         try:
             _, side = await asyncio.get_running_loop().create_connection(Side, *target)
         except OSError:
-            # Like kube-proxy, do not retry with another target.
-            # A client that measures an outage must see the same failures as in a real cluster.
+            # Do not try another target, so that clients see the same failures as with kube-proxy on a real cluster.
             client.reset()
             return
         if client.transport is None or client.transport.is_closing():

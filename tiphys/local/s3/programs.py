@@ -87,7 +87,8 @@ def environment(program: Program, credentials: Credentials, home: Path) -> Mappi
     if program.kind == "versitygw":
         variables["ROOT_SECRET_KEY"] = credentials.secret_key
     else:
-        variables["MOTO_DISABLE_GLOBAL_CORS"] = "true"  # web pages must not be able to access this server
+        # Disable CORS, so that web pages in the user's browser cannot access this server.
+        variables["MOTO_DISABLE_GLOBAL_CORS"] = "true"
     return variables
 
 

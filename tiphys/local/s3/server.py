@@ -24,7 +24,7 @@ STOP_SECONDS = 5.0
 START_SECONDS = 30.0
 MOTO_NOTE = "slower than versitygw and does not verify signatures; objects persist across restarts"
 BUILD_DELAY_SECONDS = 300.0
-"""Delay before building versitygw. It is long enough for a demo to finish on an otherwise idle machine."""
+"""Delay before building versitygw, so that the build does not compete for CPU with a demo run after startup."""
 
 log = logging.getLogger(__name__)
 
@@ -70,7 +70,7 @@ async def choose(home: Path) -> tuple[Program, str]:
 
 
 async def build_when_idle(delay: float = BUILD_DELAY_SECONDS) -> None:
-    """Build versitygw when a CPU is idle, for use after a restart. Check the load every `delay` seconds."""
+    """Build versitygw for the platform's next start as soon as a CPU is idle. Check the load every `delay` seconds."""
     await asyncio.sleep(delay)
     while os.getloadavg()[0] >= (os.cpu_count() or 1):
         await asyncio.sleep(delay)

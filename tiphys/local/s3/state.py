@@ -56,7 +56,7 @@ class State:
             return cls("stopped")
         writer = read(pid)
         if state.phase != "failed" and (writer is None or writer.ticks != ticks):
-            return cls("stopped")  # the writer was killed before it could update the file
+            return cls("stopped")  # The state file is stale, because the process that wrote it was killed.
         return state
 
 
