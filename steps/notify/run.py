@@ -11,6 +11,7 @@ from typing import Any
 
 from steps.kube.client import Object
 from steps.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of
+from steps.parameters.spelling import normalize
 
 NOTIFY = "tiphys-notify"
 """Name of the notification template in every WorkflowTemplate."""
@@ -131,7 +132,7 @@ class Run:
 
         A successful run resolves only the earlier failures that have the same subject.
         """
-        is_dry = self.parameters.get("dry-run", "").strip().lower() in ("true", "yes", "on", "1")
+        is_dry = normalize("boolean", self.parameters.get("dry-run", "")) == "true"
         details = ", ".join(filter(None, [valid_name(self.parameters.get("fault", "")), "dry run" if is_dry else ""]))
         return f"{self.runbook} ({details})" if details else self.runbook
 

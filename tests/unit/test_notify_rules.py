@@ -127,6 +127,11 @@ def test_earlier_or_different_success_is_not_a_recovery(other):
     assert namespace.sweep(5, workflow("good", "Succeeded", **{"minute": 3, **other})) == []
 
 
+@pytest.mark.parametrize(("value", "is_dry"), [("y", True), (" T ", True), ("On", True), ("n", False), ("", False)])
+def test_dry_run_is_labelled_in_every_spelling_that_a_step_accepts(value, is_dry):
+    assert Run(workflow("run", dry_run=value)).subject == ("backup (dry run)" if is_dry else "backup")
+
+
 def test_archiver_recovers_by_running_for_a_while():
     namespace, running = Namespace(), workflow("a2", "Running", 2, template="archive-binlogs")
     namespace.hook(1, workflow("a1", minute=1, template="archive-binlogs"))
