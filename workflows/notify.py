@@ -31,7 +31,12 @@ ACCOUNT = "tiphys-notify"
 HOOK = f"{NOTIFY}-hook"
 
 DEADLINE_SECONDS = 120
-"""Deadline of the `notify` pod, including the image pull. The run holds its mutex until this pod has finished."""
+"""Deadline of the `notify` pod, including the image pull. The run holds its mutex until this pod has finished.
+
+The deadline does not end a pod that cannot be scheduled, so `reap` reports such a pod. Argo applies `timeout` and
+`pendingTimeout` to a pending pod only if its template has no `retryStrategy` (`executeTemplate` in
+workflow/controller/operator.go). This template needs one to override inherited retries.
+"""
 
 HAS_FAILED = "workflow.status == 'Failed' || workflow.status == 'Error'"
 

@@ -13,7 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from steps.errors import FoundCritical
-from steps.kube.workflows import OVER, suspended_nodes
+from steps.kube.workflows import OVER, nodes_of, suspended_nodes
 from steps.notify.message import RECOVERY, Message
 from steps.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE, TRIGGER_LABEL, Run, valid_name
 from steps.notify.settings import Settings
@@ -198,11 +198,12 @@ class Rules:
         """Report a run or step that has been pending for too long. Return its condition's key, or an empty string."""
         if run.spec.get("suspend"):
             return ""
-        waits = [
+        # Include the `notify` pod, which `run.nodes` omits. The run cannot end until that pod has been scheduled.
+        waits = sorted(
             (str(node.get("startedAt") or run.created), str(node.get("message") or "Its pod has not started."))
-            for node in run.nodes
+            for node in nodes_of(run.workflow).values()
             if node.get("phase") == "Pending"
-        ]
+        )
         if not run.nodes and run.phase in ("", "Pending"):
             waits = [(run.created, str(run.status.get("message") or "Argo's controller has not started the run."))]
         for since, reason in waits:

@@ -206,6 +206,14 @@ def test_pending_runs_are_reported_once_after_their_limit(phase, node, message, 
     assert namespace.sweep(limit + 10, workflow("p0", "Running")) == ["backup on demo is no longer pending"]
 
 
+def test_notify_pod_that_cannot_be_scheduled_is_reported():
+    node = {"templateName": "tiphys-notify", "phase": "Pending", "message": "Unschedulable: 0/3 nodes are available"}
+    namespace, run = Namespace(), workflow("run", "Running", node=node)
+    assert namespace.sweep(9, run) == []
+    assert namespace.sweep(10, run) == ["backup on demo is stuck in Pending"]
+    assert namespace.messages[-1].why == node["message"]
+
+
 @pytest.mark.parametrize(("setting", "count"), [("", 0), ("off", 0), (" On\n", 2), ("restore, game-day", 1)])
 def test_successes_are_opt_in(setting, count):
     namespace = Namespace(successes=parse(secret("json://x"), {"notify-successes": setting}).successes)
