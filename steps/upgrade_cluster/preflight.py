@@ -175,8 +175,9 @@ def _previous_version(kube: Kube, snapshot: ClusterSnapshot, target: Version) ->
     if template_version and template_version != str(target):
         return template_version
     # An earlier run stopped partway, so use the version of the servers that it did not upgrade.
-    others = sorted(set(tags(snapshot.servers, SERVER_CONTAINER).values()) - {str(target), ""})
-    return others[0] if others else requested or template_version
+    others = set(tags(snapshot.servers, SERVER_CONTAINER).values()) - {str(target), ""}
+    # Tags that are not versions come last.
+    return min(others, key=lambda tag: (parse(tag) is None, parse(tag), tag), default=requested or template_version)
 
 
 def _backup(cluster: str, namespace: str, request: UpgradeRequest, backups: Catalog | str | None) -> tuple[str, str]:

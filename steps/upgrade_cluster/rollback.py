@@ -59,17 +59,18 @@ def wait_for_operator(
     Args:
         check: Called before each attempt. If it raises, the wait ends.
     """
+    names = {"statefulsets": cluster, "deployments": f"{cluster}-router"}
     expected = {"statefulsets": version, "deployments": router if router is not None else version}
     for _ in poll(seconds, interval=0.5):
         check()
         servers = kube.get("statefulsets", cluster)
-        routers = kube.find("deployments", f"{cluster}-router")
+        routers = kube.find("deployments", names["deployments"])
         current_tags = {"statefulsets": template_tag(servers, SERVER_CONTAINER)}
         if routers is not None:
             current_tags["deployments"] = template_tag(routers, ROUTER_CONTAINER)
         if all(current_tags[kind] == expected[kind] for kind in current_tags):
             return
-    details = ", ".join(f"{kind} {cluster} {found_tag or '(no tag)'}" for kind, found_tag in current_tags.items())
+    details = ", ".join(f"{kind} {names[kind]} {found_tag or '(no tag)'}" for kind, found_tag in current_tags.items())
     raise TimedOut(
         f"The operator did not apply spec.version={version} within {seconds:.0f} s. The pod templates have: "
         f"{details}. For the reason, see the events in kubectl describe innodbcluster {cluster}. If the version is "
@@ -159,8 +160,9 @@ def _require_rollback_possible(servers: list[Object], before: Mapping[str, Any])
             f"version={target} again, or restore a backup into a new cluster of version {before['version']}."
         )
     if changed:
+        subject = f"{', '.join(changed)} {'has' if len(changed) == 1 else 'have'}"
         raise RollbackNotPossible(
-            f"{', '.join(changed)} has already run {target}, and {before['version']} does not start on data files of "
+            f"{subject} already run {target}, and {before['version']} does not start on data files of "
             "another series, so nothing was rolled back. The group keeps serving with both versions, and the "
             f"StatefulSet does not replace pods (update strategy OnDelete). Either fix the cause and run {NAME} with "
             f"version={target} again to resume, or follow the rollback plan that the run printed."
