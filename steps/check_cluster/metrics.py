@@ -78,5 +78,5 @@ def exposition(all_gauges: Sequence[Gauge]) -> str:
         lines += [f"# HELP {name} {samples[0].help}", f"# TYPE {name} gauge"]
         for sample in samples:
             labels = ",".join(f'{key}="{value}"' for key, value in sample.labels.items())
-            lines.append(f"{name}{{{labels}}} {sample.value:g}")
+            lines.append(f"{name}{{{labels}}} {sample.value}")
     return "\n".join([*lines, ""])
