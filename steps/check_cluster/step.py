@@ -12,6 +12,7 @@ from pathlib import Path
 
 import click
 
+from steps import polling
 from steps.alerts.new_primary import notice_new_primary
 from steps.check_cluster import metrics, report
 from steps.check_cluster.cluster_metrics import cluster_metrics
@@ -73,8 +74,9 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
 
     This step is read-only. By default, it exits with code 31 if there is a critical finding.
     """
+    started = polling.now()
     kube = client.connect(namespace)
-    return write_reports([check_one(kube, cluster)], fail_on, print_json)
+    return write_reports([check_one(kube, cluster)], fail_on, print_json, started=started)
 
 
 @step("check-all-clusters")
@@ -86,6 +88,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     tiphys-clusters but does not exist. For a cluster labelled tiphys.dev/incidents: "on", it records the primary and
     starts an incident report if the primary has changed unexpectedly. It changes nothing else.
     """
+    started = polling.now()
     kube = client.connect(namespace)
     listed_at = int(time.time())
     declarations, existing = read_declarations(kube), kube.all("innodbclusters")
@@ -110,7 +113,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
                 refusals.append(str(error))
             else:
                 errors.append(error)
-    outputs = write_reports(checked, NEVER if errors else CRITICAL, False, missing, unchecked, listed_at)
+    outputs = write_reports(checked, NEVER if errors else CRITICAL, False, missing, unchecked, listed_at, started)
     if errors:
         errors[0].outputs = outputs
         raise errors[0]
@@ -146,6 +149,7 @@ def write_reports(
     missing: report.Missing = (),
     unchecked: Mapping[str, BackupStatus] | None = None,
     listed_at: int | None = None,
+    started: float | None = None,
 ) -> CheckClusterOutputs:
     """Write the reports and return the outputs.
 
@@ -155,17 +159,19 @@ def write_reports(
         missing: Findings about declared clusters that could not be examined.
         unchecked: The backup status of each cluster that exists but could not be checked, by name.
         listed_at: Time at which the clusters were listed, as a Unix timestamp. The default is now.
+        started: Value of `polling.now` when the check began, for the duration in the JUnit report.
 
     Raises:
         FoundCritical: There is a critical finding, and `fail_on` is not "never".
         FoundWarning: There are warnings but no critical findings, and `fail_on` is "warning".
     """
-    started, checked_at, folder = time.monotonic(), datetime.now(UTC), outputs_folder()
+    checked_at, folder = datetime.now(UTC), outputs_folder()
+    seconds = 0.0 if started is None else polling.now() - started
     document = report.document(examined, checked_at, missing)
     text = json.dumps(document, indent=2) + "\n"
     (folder / JSON).write_text(text)
     (folder / HTML).write_text(report.render(examined, checked_at, os.environ.get("TIPHYS_WORKFLOW", ""), missing))
-    (folder / XML).write_bytes(report.to_xml(examined, checked_at, time.monotonic() - started, missing))
+    (folder / XML).write_bytes(report.to_xml(examined, checked_at, seconds, missing))
     (folder / PROMETHEUS).write_text(
         metrics.exposition([gauge for cluster in examined for gauge in metrics.gauges(cluster)])
     )

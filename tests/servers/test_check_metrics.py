@@ -3,10 +3,12 @@
 import json
 import uuid
 from datetime import timedelta
+from xml.etree import ElementTree
 
 import pytest
 from fleet_help import add_cluster, add_namespace, declare
 
+from steps.check_cluster import step
 from steps.check_cluster.step import check_all_clusters
 from steps.errors import FoundCritical, StepError
 from steps.health.backup_limit import read_backup_limit
@@ -55,6 +57,22 @@ def test_failed_check_has_values_for_stopped_and_missing_clusters(team, fast_clo
     findings = json.loads(outputs.critical_findings)
     assert {finding["cluster"] for finding in findings} == {"shop", "gone"}
     assert int(shop["critical"]) + 1 == outputs.critical == len(findings)
+
+
+@pytest.mark.parametrize(
+    ("command", "arguments"), [(step.check_cluster, ("shop", "critical", False)), (check_all_clusters, ())]
+)
+def test_junit_time_includes_the_examination(team, fast_clock, tmp_path, monkeypatch, command, arguments):
+    def slow_examine(*values):
+        fast_clock.sleep(1000)
+        return examine(*values)
+
+    examine = step.examine
+    monkeypatch.setattr(step, "examine", slow_examine)
+    add_stopped_cluster(team, "shop")
+    with pytest.raises(FoundCritical):
+        command.function(team.namespace, *arguments)
+    assert float(ElementTree.parse(tmp_path / "report.xml").getroot()[0].get("time")) >= 1000
 
 
 def test_cluster_without_its_secret_does_not_hide_the_others(team, fast_clock):
