@@ -15,6 +15,7 @@ from steps.mysql.restart import reasons_not_to_restart
 from steps.mysql.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
 from steps.mysql.waiting import ClusterSnapshot, read_settled_cluster
 from steps.parameters.spelling import duration_seconds
+from steps.restore.physical.requirements import version_problems
 from steps.upgrade_cluster import operator_version
 from steps.upgrade_cluster.compatibility import ACCEPTABLE, findings
 from steps.upgrade_cluster.images import ROUTER_CONTAINER, STRATEGY_ANNOTATION, tags, template_tag
@@ -139,7 +140,7 @@ def preflight(
     routers = tags(snapshot.routers, ROUTER_CONTAINER)
     if order and not request.allow_outage:
         reasons += too_few_servers(snapshot.topology.expected)
-    backup, missing = _backup(cluster, kube.namespace, request, backups)
+    backup, missing = _backup(cluster, kube.namespace, request, backups, path.current)
     if missing and not request.make_backup and order:
         reasons.append(missing)
     plan = Plan(
@@ -180,23 +181,31 @@ def _previous_version(kube: Kube, snapshot: ClusterSnapshot, target: Version) ->
     return min(others, key=lambda tag: (parse(tag) is None, parse(tag), tag), default=requested or template_version)
 
 
-def _backup(cluster: str, namespace: str, request: UpgradeRequest, backups: Catalog | str | None) -> tuple[str, str]:
-    """Check for a recent backup, and return a (description, refusal) pair in which one item is empty."""
+def _backup(
+    cluster: str, namespace: str, request: UpgradeRequest, backups: Catalog | str | None, current: Version
+) -> tuple[str, str]:
+    """Check for a recent backup, and return a (description, refusal) pair in which one item is empty.
+
+    A physical backup counts only if a cluster of the version before the upgrade, `current`, can restore it.
+    """
     if request.backup_max_age is None or backups is None:
         return "not required (backup-max-age=0)", ""
     limit = _hours(request.backup_max_age)
     if isinstance(backups, str):
         return "", f"cannot check for a backup newer than {limit}: {backups}"
+    candidates = backups.latest(cluster, namespace, physical=True)
+    full = [backup for backup in candidates if backup.verdict != "FAIL" and not backup.selection]
     good = [
-        backup for backup in backups.latest(cluster, namespace) if backup.verdict != "FAIL" and not backup.selection
+        backup for backup in full if not (backup.physical and version_problems(backup.server_version, str(current)))
     ]
+    usable = f" that {current} can restore" if full[:1] != good[:1] else ""
     run = "run backup, or set make-backup=true"
     if not good:
-        return "", f"there is no good full backup of {cluster}: {run}"
+        return "", f"there is no good full backup of {cluster}{usable}: {run}"
     newest = good[0]
     age = backups.at - newest.begin
     if age > request.backup_max_age:
-        return "", f"the newest good backup {newest.name} is {_hours(age)} old, but the limit is {limit}: {run}"
+        return "", f"the newest good backup {newest.name}{usable} is {_hours(age)} old, but the limit is {limit}: {run}"
     return f"{newest.name}, {_hours(age)} old" + (", verified" if newest.verdict == "PASS" else ""), ""
 
 
