@@ -40,6 +40,11 @@ def check_template_version() -> None:
         log("template-outdated", template_version=template_version, image_version=image_version)
 
 
+def is_unversioned_template() -> bool:
+    """Return whether a template that does not state its version, as in 0.1.0, runs this step."""
+    return bool(os.environ.get("TIPHYS_WORKFLOW")) and not os.environ.get(VARIABLE)
+
+
 def _release(text: str) -> tuple[int, ...]:
     """Return the major, minor and patch numbers of a version. A suffix such as `.dev1` is ignored."""
     match = _RELEASE.match(text)

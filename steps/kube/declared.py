@@ -13,6 +13,8 @@ from steps.errors import Refused
 from steps.kube.client import Kube, Object
 from steps.kube.declaration import DRILLS, ENVIRONMENT, Declaration, parse_declaration
 from steps.kube.errors import Forbidden
+from steps.log import log
+from steps.template_version import is_unversioned_template
 
 CONFIG_MAP = "tiphys-clusters"
 
@@ -84,12 +86,25 @@ class Declarations:
 _SAFER = ((DRILLS, "forbidden"), (ENVIRONMENT, "production"))
 
 
-def read_declarations(kube: Kube) -> Declarations:
-    """Read the ConfigMap tiphys-clusters. If access is denied, set the result's `error` instead of raising."""
+def read_declarations(kube: Kube, *, foreign: bool = False) -> Declarations:
+    """Read the ConfigMap tiphys-clusters. If access is denied, set the result's `error` instead of raising.
+
+    Under a template of 0.1.0, a denial is only logged. That release has no declarations, and its roles deny access.
+
+    Args:
+        foreign: Whether the namespace may belong to another installation, in which case a denial is always an error.
+    """
     try:
         config_map = kube.find("configmaps", CONFIG_MAP)
     except Forbidden as error:
-        return Declarations(error=str(error))
+        if foreign or not is_unversioned_template():
+            return Declarations(error=str(error))
+        log(
+            "warning-given",
+            message=f"ConfigMap {CONFIG_MAP} is ignored, because the template is from Tiphys 0.1.0 and its service "
+            "account may not read it. To declare clusters there, run `tiphys install`.",
+        )
+        return Declarations()
     return Declarations.parse((config_map or {}).get("data"))
 
 

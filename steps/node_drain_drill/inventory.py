@@ -181,7 +181,7 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
         clusters_that_block=clusters_that_block(
             other_clusters,
             kube.everywhere("innodbclusters"),
-            {namespace: read_declarations(kube.within(namespace)) for namespace, _ in other_clusters},
+            {namespace: read_declarations(kube.within(namespace), foreign=True) for namespace, _ in other_clusters},
         )
         if other_clusters
         else (),
