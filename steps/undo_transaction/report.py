@@ -35,8 +35,9 @@ def write_reports(result: Result, namespace: str, folder: Path) -> tuple[Path, P
         "tables": [asdict(table) for table in result.tables],
     }
     planned = result.verdict == Verdict.PLANNED
+    rows = "unknown" if result.uncounted else f"{result.rows:,}"
     tiles = [
-        Tile("Rows to change" if planned else "Rows changed", f"{result.rows:,}", counted(len(result.tables), "table")),
+        Tile("Rows to change" if planned else "Rows changed", rows, counted(len(result.tables), "table")),
         Tile(
             "Conflicts", f"{result.conflicts:,}", "these rows keep their live values", "bad" if result.conflicts else ""
         ),

@@ -32,7 +32,12 @@ class Cluster:
 
 @dataclass(frozen=True)
 class Request:
-    """The parameters of an undo. `should_stop` is called after each batch, and returns a reason to stop or ""."""
+    """The parameters of an undo.
+
+    Attributes:
+        should_stop: Called after each batch. It returns a reason to stop, or an empty string.
+        resumed: Whether an earlier pod of the workflow started the undo, and may have changed rows.
+    """
 
     gtids: GtidSet
     workflow: str
@@ -42,3 +47,4 @@ class Request:
     rows_per_second: int = ROWS_PER_SECOND
     history: str = ""
     should_stop: Callable[[], str] = str
+    resumed: bool = False

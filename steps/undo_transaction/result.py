@@ -58,6 +58,7 @@ class Result:
         undone_earlier: Rows that other workflows have restored.
         undo_gtids: The transactions that this workflow and those other workflows committed for the undo.
         problem: The reason for a refusal or a stop.
+        uncounted: Whether the workflow may have committed batches that `undone` and `undo_gtids` do not include.
     """
 
     cluster: str
@@ -69,6 +70,7 @@ class Result:
     undone_earlier: int = 0
     undo_gtids: GtidSet = field(default_factory=GtidSet)
     problem: str = ""
+    uncounted: bool = False
 
     @property
     def planned(self) -> int:
@@ -95,7 +97,9 @@ class Result:
             return f"There is nothing to do, because the transactions {why}."
         if self.verdict == Verdict.REFUSED:
             return self.problem
-        changed = f"The undo changed {counted(self.rows, 'row')}"
+        if self.uncounted and not self.rows:
+            return f"This run may have changed rows, but it stopped before it could count them: {self.problem}."
+        changed = f"The undo changed {'at least ' if self.uncounted else ''}{counted(self.rows, 'row')}"
         if self.problem:
             return f"{changed} and then stopped: {self.problem}."
         return f"{changed}{f' and skipped {skipped}' if self.conflicts else ''}."

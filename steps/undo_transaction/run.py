@@ -31,6 +31,8 @@ from steps.undo_transaction.store import SIZE, Change, Store, chunks
 FAILOVER_SECONDS = 180.0
 """How long to retry after temporary failures. The timeout restarts whenever an attempt has committed a batch."""
 _OVERHEAD_BYTES = 4096
+_UNCHANGED = "Refused, nothing was changed: "
+"""The start of a message from `Refused.because`."""
 
 
 def undo(cluster: Cluster, request: Request, folder: Path) -> Result:
@@ -39,17 +41,18 @@ def undo(cluster: Cluster, request: Request, folder: Path) -> Result:
     Raises:
         Temporary: The primary or the bucket stayed unavailable. Calling this again resumes the undo.
     """
-    deadline, undone = polling.now() + FAILOVER_SECONDS, 0
+    deadline = polling.now() + FAILOVER_SECONDS
+    undone, uncounted = 0, request.resumed
     while True:
         for _ in (wait := polling.poll_until(deadline, interval=1.0)):
-            attempt = _Attempt(cluster, request, folder / CONFLICTS_FILE, undone)
+            attempt = _Attempt(cluster, request, folder / CONFLICTS_FILE, undone, uncounted)
             try:
                 return attempt.run()
             except Temporary as error:
                 if request.should_stop() or (wait.expired and not attempt.has_committed):
                     raise
                 log("undo-interrupted", reason=str(error))
-            undone = attempt.undone
+            undone, uncounted = attempt.result.undone, attempt.result.uncounted
             if attempt.has_committed:
                 deadline = polling.now() + FAILOVER_SECONDS
                 break
@@ -60,16 +63,18 @@ class _Attempt:
 
     Args:
         undone: Number of rows that earlier attempts changed. It is reported if this attempt cannot read the binlog.
+        uncounted: Whether earlier attempts may have changed more rows than that.
     """
 
-    def __init__(self, cluster: Cluster, request: Request, conflicts: Path, undone: int) -> None:
+    def __init__(self, cluster: Cluster, request: Request, conflicts: Path, undone: int, uncounted: bool) -> None:
         self._cluster, self._request, self._conflicts = cluster, request, conflicts
-        self._result = Result(cluster.name, request.gtids, undone=undone)
+        self._result = Result(cluster.name, request.gtids, undone=undone, uncounted=uncounted)
+        self._has_read_progress = False
         self.has_committed = False
 
     @property
-    def undone(self) -> int:
-        return self._result.undone
+    def result(self) -> Result:
+        return self._result
 
     def run(self) -> Result:
         cluster, request, result = self._cluster, self._request, self._result
@@ -93,13 +98,21 @@ class _Attempt:
                     raise
                 self._clean_up()
         except Refused as error:
-            result.verdict, result.problem = Verdict.REFUSED, str(error)
-            if result.undone:
-                result.verdict, result.problem = Verdict.INCOMPLETE, str(error).partition(": ")[2].rstrip(".")
+            self._record_refusal(str(error))
         except sqlite3.OperationalError as error:
             advice = "It needs free space in /tmp for about twice the size of the transactions"
             raise StepError(f"The step cannot use its work file ({error}). {advice}.") from error
         return result
+
+    def _record_refusal(self, message: str) -> None:
+        result = self._result
+        if result.undone or result.uncounted:
+            result.verdict, result.problem = Verdict.INCOMPLETE, message.removeprefix(_UNCHANGED).rstrip(".")
+            return
+        if self._request.apply and not self._has_read_progress:
+            # An earlier pod may have released the lock, for example before `argo retry`. Then `resumed` is false.
+            message = message.replace(_UNCHANGED, "Refused, this attempt changed nothing: ")
+        result.verdict, result.problem = Verdict.REFUSED, message
 
     def _clean_up(self) -> None:
         self._server.run("ROLLBACK")
@@ -132,6 +145,7 @@ class _Attempt:
         if not (result.planned or result.conflicts or result.undone):
             result.verdict = Verdict.NOTHING_TO_DO
         elif request.apply:
+            result.uncounted = True  # A batch can be committed without a confirmation.
             self._apply()
             scan.read_new_batches()
             self._count_batches(scan)
@@ -142,6 +156,8 @@ class _Attempt:
         result.committed, result.undo_gtids = scan.committed, GtidSet.of(batch.gtid for batch in scan.batches)
         result.undone = sum(batch.rows for batch in scan.batches if batch.run == self._server.progress)
         result.undone_earlier = sum(batch.rows for batch in scan.batches) - result.undone
+        result.uncounted = False
+        self._has_read_progress = True
 
     def _plan(self) -> None:
         server, store = self._server, self._store

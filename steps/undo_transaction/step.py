@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
@@ -142,7 +142,8 @@ def undo_transaction(
     gtids, skip = parse_gtids("gtid", gtid), on_conflict == "skip"
     kube = client.connect(namespace)
     request = Request(gtids, workflow, True, skip, batch_rows, rows_per_second, history or "", stop_on_sigterm())
-    with hold_lock(kube, cluster, workflow, NAME, expires_after=LOCK_SECONDS):
+    with hold_lock(kube, cluster, workflow, NAME, expires_after=LOCK_SECONDS) as held:
+        request = replace(request, resumed=held.resumed)
         return _conclude(_undo(kube, kube.cluster(cluster), request), namespace, [])
 
 
@@ -189,6 +190,9 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     )
     if result.verdict == Verdict.REFUSED:
         raise Refused(result.problem, outputs)
+    if result.uncounted:
+        # Do not advise a dry run, because it would be refused for the same reason.
+        raise Incomplete(result.sentence, outputs)
     if result.verdict == Verdict.INCOMPLETE:
         next_step = "Run a dry run to see what remains" if result.problem else "The report lists the conflicts"
         raise Incomplete(f"{result.sentence} {next_step}.", outputs)

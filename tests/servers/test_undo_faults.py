@@ -9,14 +9,19 @@ from contextlib import contextmanager
 
 import mysql.connector
 import pytest
-from binlog_help import Archived, sql
+from binlog_help import Archived, purge, sql
 from mysql_group import ROOT, THREE, mysql_group
 from recovery_help import recover_into
-from undo_help import run_undo, start_undo, work_tables
+from test_drill_reap_worst import kube as kube  # pytest fixture
+from undo_help import live_cluster, run_undo, start_undo, work_tables
 from waiting import eventually
 
+from steps.errors import Incomplete, Refused, Temporary
 from steps.mysql.connection import query, session
 from steps.mysql.gtid import GtidSet
+from steps.mysql.innodbcluster import ClusterRequest, new_cluster
+from steps.undo_transaction import step
+from steps.undo_transaction.run import undo
 from steps.undo_transaction.server import Server
 
 pytestmark = pytest.mark.soak
@@ -79,6 +84,64 @@ def test_commit_in_doubt_is_resolved_from_the_log(source, monkeypatch, arrives):
     monkeypatch.setattr(Server, "run", lose_first_commit)
     result = run_undo(source, gtids)
     assert lost and (result.verdict, result.rows, sql(source.primary, CHECKSUM)) == ("undone", 2 * PARENTS, checksums)
+
+
+def test_refusal_after_a_commit_in_doubt_ends_as_incomplete(source, monkeypatch):
+    _, gtids = delete_families(source)
+    run = Server.run
+
+    def lose_commit(server, statement, parameters=()):
+        rows = run(server, statement, parameters)
+        if statement == "COMMIT":
+            purge(source.primary)
+            raise mysql.connector.OperationalError(errno=2013)
+        return rows
+
+    monkeypatch.setattr(Server, "run", lose_commit)
+    result = run_undo(source, gtids)
+    assert restored(source.primary) and result.verdict == "incomplete"
+    assert "may have changed rows" in result.sentence and "has purged" in result.sentence
+
+
+@pytest.fixture
+def run_pod(source, kube, monkeypatch, tmp_path):
+    """A function that runs the step against `source`, as one pod of the workflow `run-1` does."""
+    kube.create("innodbclusters", new_cluster("demo", ClusterRequest(1, 1)))
+    cluster = live_cluster(
+        source.name, source.resource["metadata"]["creationTimestamp"], source.addresses, source.bucket
+    )
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    monkeypatch.setattr(step, "_undo", lambda _kube, _resource, request: undo(cluster, request, tmp_path))
+
+    def run(gtids, should_stop=str):
+        monkeypatch.setattr(step, "stop_on_sigterm", lambda: should_stop)
+        return step.undo_transaction.function("tiphys", "demo", "run-1", str(gtids), "refuse", 0, 100, None)
+
+    return run
+
+
+def test_retried_pod_that_cannot_read_its_progress_ends_as_incomplete(source, run_pod):
+    _, gtids = delete_families(source)
+    with pytest.raises(Temporary):
+        run_pod(gtids, lambda: "the pod is being deleted" if restored(source.primary) else "")
+    purge(source.primary)
+    with pytest.raises(Incomplete, match=r"may have changed rows.*has purged") as stopped:
+        run_pod(gtids)
+    outputs = stopped.value.outputs
+    assert restored(source.primary) and outputs.verdict == "incomplete"
+    assert "nothing was changed" not in outputs.summary and ">unknown<" in outputs.html.read_text()
+    # The lock is now released, so a further pod cannot know that it is a retry.
+    with pytest.raises(Refused, match="this attempt changed nothing"):
+        run_pod(gtids)
+
+
+def test_retried_pod_is_refused_if_the_log_shows_no_progress(source, run_pod):
+    _, gtids = delete_families(source)
+    with pytest.raises(Temporary):
+        run_pod(gtids, lambda: "the pod is being deleted")
+    source.commit("INSERT INTO app.p VALUES (1, 5)")
+    with pytest.raises(Refused, match="nothing was changed"):
+        run_pod(gtids)
 
 
 def test_undo_continues_on_the_new_primary_without_errant_gtids(archive_bucket, tmp_path):
