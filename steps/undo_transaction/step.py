@@ -33,6 +33,8 @@ NAME = "undo-transaction"
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 HISTORY = Text("the ID of a binlog history", "a-z0-9/-", 200)
 LOCK_SECONDS = 86400
+MAX_GTIDS_LENGTH = 10_000
+"""Maximum length of the output `undo-gtids`. Argo stores several copies in the Workflow, which is limited to 1 MiB."""
 
 Function = TypeVar("Function")
 
@@ -80,7 +82,10 @@ class UndoOutputs:
     verdict: str = parameter("planned, undone, nothing-to-do, incomplete or refused.", is_global=True)
     rows: int = parameter("Number of rows that the run changed, or that a dry run would change.", is_global=True)
     conflicts: int = parameter("Number of rows that cannot be restored.", is_global=True)
-    undo_gtids: str = parameter("GTID set of the undo. Pass it as `gtid` to reverse the undo.", is_global=True)
+    undo_gtids: str = parameter(
+        "GTID set of the undo. Pass it as `gtid` to reverse the undo. A very long set is only in report.json.",
+        is_global=True,
+    )
     summary: str = parameter("The plan or the result, with the rows per table.", is_global=True)
     report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
     html: Path = artifact("HTML report, with sample values.", "report.html")
@@ -177,11 +182,15 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     html, data = write_reports(result, namespace, outputs_folder())
     (conflicts := outputs_folder() / CONFLICTS_FILE).touch()
     folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER")
+    undo_gtids = str(result.undo_gtids)
+    if len(undo_gtids) > MAX_GTIDS_LENGTH:
+        # Do not truncate the set. A part of it would be accepted as `gtid`, and would reverse only part of the undo.
+        undo_gtids = f"(too long for an output; see undo_gtids in {data.name})"
     outputs = UndoOutputs(
         verdict=result.verdict.value,
         rows=result.rows,
         conflicts=result.conflicts,
-        undo_gtids=str(result.undo_gtids),
+        undo_gtids=undo_gtids,
         summary="\n  ".join([*result.summary(), *advice]),
         report=f"{folder}/{html.name}" if folder else str(html),
         html=html,

@@ -144,6 +144,14 @@ def test_retried_pod_is_refused_if_the_log_shows_no_progress(source, run_pod):
         run_pod(gtids)
 
 
+def test_undo_can_be_reversed_in_parts_starting_with_the_newest(source):
+    _, gtids = delete_families(source)
+    batches = list(run_undo(source, gtids, batch_rows=250).undo_gtids)
+    for part in (batches[2:], batches[:2]):
+        assert run_undo(source, GtidSet.of(part)).verdict == "undone"
+    assert restored(source.primary) == 0
+
+
 def test_undo_continues_on_the_new_primary_without_errant_gtids(archive_bucket, tmp_path):
     addresses = [f"{address}0" for address in THREE]
     with mysql_group(tmp_path, addresses) as servers:

@@ -1,0 +1,37 @@
+"""Tests of the outputs of undo-transaction."""
+
+import json
+
+import click
+import pytest
+
+from steps.mysql.gtid import Gtid, GtidSet
+from steps.undo_transaction.result import Result, Verdict
+from steps.undo_transaction.step import GTIDS, _conclude
+
+GROUP = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
+
+
+@pytest.fixture(autouse=True)
+def outputs_folder(monkeypatch, tmp_path):
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+
+
+def conclude(batches):
+    """Return the GTID set and the outputs of an undo whose batches alternated with transactions of clients."""
+    gtids = GtidSet.of(Gtid(GROUP, 10**9 + 2 * number) for number in range(batches))
+    result = Result("demo", GtidSet.parse(f"{GROUP}:1"), Verdict.UNDONE, undone=batches, undo_gtids=gtids)
+    return str(gtids), _conclude(result, "tiphys", [])
+
+
+def test_short_gtid_set_is_output_unchanged():
+    gtids, outputs = conclude(800)
+    assert outputs.undo_gtids == gtids == GTIDS.convert(gtids, None, None)
+
+
+def test_long_gtid_set_is_only_in_the_reports():
+    gtids, outputs = conclude(100_000)
+    assert len(outputs.undo_gtids) < 200 and "report.json" in outputs.undo_gtids
+    assert json.loads(outputs.json.read_text())["undo_gtids"] == gtids and gtids in outputs.html.read_text()
+    with pytest.raises(click.BadParameter):
+        GTIDS.convert(outputs.undo_gtids, None, None)
