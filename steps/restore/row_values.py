@@ -1,0 +1,23 @@
+"""Removes row values from MySQL's error messages, so that the messages can be logged."""
+
+from __future__ import annotations
+
+import re
+
+_QUOTED_VALUE = re.compile(r"\b(?:entry|record|string:?|value:?) '")
+_NUMBER = re.compile(r"\b(?:partition for value|Longitude|Latitude) (?=-?\d)")
+_PLACE = re.compile(r"[^;]*'( for (?:column|key) '[^';]*'(?: at row \d+)?)")
+
+
+def without_row_values(message: str) -> str:
+    """Cut a message at its first row value. The name of the column or key is kept if it follows the value.
+
+    MySQL does not escape quotes in values, so the end of a value cannot be found reliably. Any further errors in
+    `message` are therefore dropped too.
+    """
+    if value := _QUOTED_VALUE.search(message):
+        place = _PLACE.match(message, value.end())
+        message = f"{message[: value.end()]}...'{place[1] if place else ''}"
+    if number := _NUMBER.search(message):
+        message = f"{message[: number.end()]}..."
+    return message
