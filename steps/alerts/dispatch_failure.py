@@ -70,8 +70,17 @@ class Failure:
 @option("--pod", required=True, type=OBJECT_NAME, help="Name of the server's pod.")
 @option("--change", required=True, type=click.Choice(list(CHANGES)), help="Change that was observed.")
 @option("--at", type=TIMESTAMP, help="Time of the change, or the pod's deletionTimestamp. The default is now.")
-@option("--grace-seconds", type=click.IntRange(0), default=0, help="Grace period that is included in `at`.")
-@option("--ready-since", type=TIMESTAMP, help="Time since which the pod had been ready. Empty if it was not ready.")
+@option(
+    "--grace-seconds",
+    type=click.IntRange(0),
+    default=0,
+    help="Grace period of a deleted pod, in seconds. It is subtracted from `at` to get the time of the deletion.",
+)
+@option(
+    "--ready-since",
+    type=TIMESTAMP,
+    help="Time when the pod last became ready. Empty if the pod was not ready before the change.",
+)
 def dispatch_failure(
     namespace: str, pod: str, change: str, at: str | None, grace_seconds: int, ready_since: str | None
 ) -> DispatchFailureOutputs:

@@ -101,8 +101,8 @@ class BackupOutputs:
     "--allow-diverged",
     type=click.BOOL,
     default=False,
-    help="Back up even if the members have different data. This requires server. The backup will not "
-    "contain data that only the other members have.",
+    help="Take the backup even if the members have different data. You must also set `server` to a pod name or to "
+    "`primary`. The backup will not contain data that exists only on the other members.",
 )
 def backup(
     namespace: str,

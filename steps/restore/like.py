@@ -28,9 +28,9 @@ like = option(
     "--like",
     type=CLUSTER_NAME,
     default=None,
-    help="Copy storage, resources, mycnf, TLS, placement, service account and size from the spec in the backup "
-    "(backup) or from the cluster with this name. Parameters that differ from their defaults take precedence. If "
-    "empty, no spec is copied.",
+    help="Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in "
+    "the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter "
+    "that differs from its default overrides the copied setting. If empty, no settings are copied.",
 )
 
 

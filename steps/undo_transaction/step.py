@@ -49,8 +49,8 @@ def undo_options(function: Function) -> Function:
             "--on-conflict",
             type=click.Choice(["refuse", "skip"]),
             default="refuse",
-            help="Action if rows have changed again since. refuse: change nothing. skip: undo the other rows, "
-            "and end as incomplete.",
+            help="Action to take if rows were changed again after the transactions. With `refuse`, the run changes "
+            "nothing. With `skip`, it undoes the other rows and ends with the verdict `incomplete`.",
         ),
         option(
             "--rows-per-second",
