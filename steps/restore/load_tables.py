@@ -18,6 +18,7 @@ from steps.restore import indexes as load_indexes
 from steps.restore import objects as load_objects
 from steps.restore.histograms import create_histograms
 from steps.restore.missing import NOT_VITAL, MissingObjects, read_missing, without_missing_tables
+from steps.restore.row_values import without_row_values
 from steps.restore.rows import Target, load_rows
 from steps.restore.staging import StagedTable
 from steps.restore.unlogged import unlogged_load
@@ -65,7 +66,7 @@ def load_tables(
 def refuse_incomplete(connection: Any, state: Restore) -> None:
     """Raise StepError if the server rejected an object that is not in `NOT_VITAL`, so that nothing is replaced."""
     if lost := [item for item in read_missing(connection, state.id) if item.kind not in NOT_VITAL]:
-        details = "; ".join(f"{item}: {item.reason}" for item in lost[:20])
+        details = "; ".join(f"{item}: {without_row_values(item.reason)}" for item in lost[:20])
         raise StepError(
             f"The server rejected some objects of a restore that replaces existing data ({details}). Correct the "
             "cause, or set accept-missing=true to replace the old objects anyway. The rejected objects will then be "

@@ -16,6 +16,7 @@ from steps.dumps.metadata import RestorePlan
 from steps.dumps.restore_state import SCHEMA, Restore
 from steps.log import log
 from steps.mysql.connection import query
+from steps.restore.row_values import without_row_values
 
 _TABLE = f"""CREATE TABLE IF NOT EXISTS {SCHEMA}.restore_missing (
     restore_id CHAR(32) CHARACTER SET ascii,
@@ -64,11 +65,11 @@ class MissingObjects:
         query(connection, _TABLE)
 
     def add(self, kind: str, name: str, reason: str) -> None:
-        """Log a missing object and record it in the cluster."""
+        """Log a missing object and record it in the cluster. Only the record can contain row values."""
         for staging in sorted(self._live_names, key=len, reverse=True):
             name = name.replace(staging, self._live_names[staging])
             reason = reason.replace(staging, self._live_names[staging])
-        log("object-not-restored", kind=kind, name=name, reason=reason)
+        log("object-not-restored", kind=kind, name=name, reason=without_row_values(reason))
         row = [self._restore.id, kind, name[:500], reason[:10_000]]
         with self._lock:
             query(self._connection, f"REPLACE INTO {SCHEMA}.restore_missing VALUES (%s, %s, %s, %s)", row)

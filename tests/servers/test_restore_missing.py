@@ -393,3 +393,21 @@ def edited(source: S3Source, folder: Path, file: str, old: str, new: str) -> Fol
     assert old in text
     (folder / file).write_text(text.replace(old, new))
     return FolderSource(folder)
+
+
+def test_log_and_error_omit_the_values_of_rejected_rows(
+    connection: Any, bucket: Bucket, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    statements = (
+        "CREATE SCHEMA shop",
+        "CREATE TABLE shop.t (id INT PRIMARY KEY, v VARCHAR(40))",
+        "INSERT INTO shop.t VALUES (1, 'it''s private'), (2, 'private'' for private')",
+    )
+    source = edited(backed_up(connection, bucket, statements), tmp_path, "shop@t.sql", "varchar(40)", "int")
+    assert restored(source).verdict == "incomplete"
+    log = capsys.readouterr().err
+    assert "Incorrect integer value: '...' for column 'v' at row 1" in log and "private" not in log
+    assert "it's private" in query(connection, "SELECT reason FROM tiphys.restore_missing")[0][0]
+    with pytest.raises(StepError, match="Incorrect integer value") as refused:
+        restore_from(source, Target(ADDRESS, ROOT), name="c", only=[], parallel=2, replace=True)
+    assert "private" not in str(refused.value) + capsys.readouterr().err

@@ -51,7 +51,7 @@ spec:
         description: Memory for the step, in MiB. With less memory, it uses fewer connections and smaller upload parts.
         value: "256"
       - name: allow-diverged
-        description: Back up even if the members have different data. This requires server. The backup will not contain data that only the other members have.
+        description: Take the backup even if the members have different data. You must also set `server` to a pod name or to `primary`. The backup will not contain data that exists only on the other members.
         enum:
           - "true"
           - "false"

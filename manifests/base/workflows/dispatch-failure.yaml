@@ -27,10 +27,10 @@ spec:
         description: Time of the change, or the pod's deletionTimestamp. The default is now.
         value: Sentinel.UNSET
       - name: grace-seconds
-        description: Grace period that is included in `at`.
+        description: Grace period of a deleted pod, in seconds. It is subtracted from `at` to get the time of the deletion.
         value: "0"
       - name: ready-since
-        description: Time since which the pod had been ready. Empty if it was not ready.
+        description: Time when the pod last became ready. Empty if the pod was not ready before the change.
         value: Sentinel.UNSET
   artifactGC:
     strategy: Never

@@ -25,7 +25,7 @@ spec:
       - name: gtid
         description: GTID set of the transactions to undo.
       - name: on-conflict
-        description: 'Action if rows have changed again since. refuse: change nothing. skip: undo the other rows, and end as incomplete.'
+        description: Action to take if rows were changed again after the transactions. With `refuse`, the run changes nothing. With `skip`, it undoes the other rows and ends with the verdict `incomplete`.
         enum:
           - refuse
           - skip
@@ -312,7 +312,7 @@ spec:
               default: ''
               path: /tmp/outputs/conflicts
           - name: undo-gtids
-            description: GTID set of the undo. Pass it as `gtid` to reverse the undo.
+            description: GTID set of the undo. Pass it as `gtid` to reverse the undo. A very long set is only in report.json.
             globalName: undo-gtids
             valueFrom:
               default: ''
@@ -564,7 +564,7 @@ spec:
               default: ''
               path: /tmp/outputs/conflicts
           - name: undo-gtids
-            description: GTID set of the undo. Pass it as `gtid` to reverse the undo.
+            description: GTID set of the undo. Pass it as `gtid` to reverse the undo. A very long set is only in report.json.
             globalName: undo-gtids
             valueFrom:
               default: ''

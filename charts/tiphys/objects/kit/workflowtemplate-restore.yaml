@@ -88,7 +88,7 @@ spec:
         description: 'Point in time: replay the binlog archive without these transactions (a GTID set).'
         value: ''
       - name: like
-        description: 'New cluster: copy storage, resources, mycnf, TLS, placement, service account and size from the spec in the backup (backup) or from the cluster with this name. Parameters that differ from their defaults take precedence. If empty, no spec is copied.'
+        description: 'New cluster: name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter that differs from its default overrides the copied setting. If empty, no settings are copied.'
         value: ''
       - name: servers
         description: 'New cluster: number of MySQL servers. An odd number is recommended.'
