@@ -10,6 +10,7 @@ from steps.dumps.restore_state import read_restores
 from steps.dumps.scope import read_existing_objects
 from steps.mysql.connection import query, quoted, refuses_statement
 from steps.recover_table.request import Request
+from steps.report.text import counted
 from steps.restore import old_rows, swap_children
 from steps.restore.displaced_tables import read_displaced
 from steps.restore.load_tables import join_names
@@ -25,8 +26,8 @@ def describe_plan(request: Request, load: RestorePlan, transactions: int, live: 
     rows = sum(table.rows or 0 for table in load.tables)
     lines = [
         f"recover {join_names(list(map(str, request.tables)))} as of {request.point}",
-        f"load {_count(len(load.tables), 'table')} with {_count(rows, 'row')} from {request.backup}",
-        f"on a scratch server, read {_count(transactions, 'transaction')} and replay the changes to these tables",
+        f"load {counted(len(load.tables), 'table')} with {counted(rows, 'row')} from {request.backup}",
+        f"on a scratch server, read {counted(transactions, 'transaction')} and replay the changes to these tables",
     ]
     if request.needed:
         lines.append(f"the replay also needs {join_names(list(map(str, request.needed)))}")
@@ -45,7 +46,7 @@ def describe_deferred_plan(request: Request, transactions: int, replace: bool) -
     lines = [
         f"recover the tables that match {join_names(list(request.patterns))} as of {request.point}",
         f"restore all of the physical backup {request.backup} on a scratch server, and check the names there",
-        f"replay up to {_count(transactions, 'transaction')}",
+        f"replay up to {counted(transactions, 'transaction')}",
         "replace or create those tables; later changes remain only in the old tables, which are kept"
         if replace
         else "copy the tables to side schemas; no live table is changed",
@@ -56,11 +57,11 @@ def describe_deferred_plan(request: Request, transactions: int, replace: bool) -
 def describe_side_schemas(connection: Any, request: Request, plan: RestorePlan) -> str:
     """Summarize a recovery into side schemas, including the SQL to compare, merge and drop the recovered tables."""
     live = read_existing_objects(connection).tables
-    lines = [f"recovered {_count(len(plan.tables), 'table')} as of {request.point}; no live table was changed"]
+    lines = [f"recovered {counted(len(plan.tables), 'table')} as of {request.point}; no live table was changed"]
     for table in plan.tables[:MAX_TABLES]:
         name = live_name(table)
         side = request.side_schemas[name[0]], name[1]
-        lines.append(f"{'.'.join(side)}: {_count(table.rows or 0, 'row')}, checksums verified")
+        lines.append(f"{'.'.join(side)}: {counted(table.rows or 0, 'row')}, checksums verified")
         if name not in live:
             lines.append(f"{table.name} does not exist; replace=true restores it with its triggers and foreign keys")
             continue
@@ -81,11 +82,11 @@ def describe_swap(connection: Any, request: Request, plan: RestorePlan, workflow
     state = next(item for item in read_restores(connection) if item.workflow == request.label(workflow))
     aside = read_displaced(connection, state)
     replaced = {(move.schema, move.name) for move in aside.of("table")}
-    lines = [f"recovered {_count(len(plan.tables), 'table')} as of {request.point}"]
+    lines = [f"recovered {counted(len(plan.tables), 'table')} as of {request.point}"]
     for table in plan.tables[:MAX_TABLES]:
         name = live_name(table)
         action = "replaced" if name in replaced else "created"
-        lines.append(f"{table.name}: {action} with {_count(table.rows or 0, 'row')}, checksums verified")
+        lines.append(f"{table.name}: {action} with {counted(table.rows or 0, 'row')}, checksums verified")
         if name in replaced:
             lines += _differences(connection, (aside.schemas[name[0]], name[1]), table)
     lines += _more(plan)
@@ -94,7 +95,7 @@ def describe_swap(connection: Any, request: Request, plan: RestorePlan, workflow
     for item in keys + swap_children.read_child_keys(connection, request.tables):
         rows, sql = old_rows.count_orphans(connection, *item)
         if rows:
-            count = _count(rows, "row") if isinstance(rows, int) else "an unknown number of rows"
+            count = counted(rows, "row") if isinstance(rows, int) else "an unknown number of rows"
             violated.append(f"foreign key {item} has {count} without a parent")
             lines += [f"{violated[-1]}: {sql};"] * (len(violated) <= MAX_TABLES)
     if aside.schemas:
@@ -119,7 +120,7 @@ def _differences(connection: Any, old: Name, table: TablePlan) -> list[str]:
         return [f"{title}: not compared (error {error.errno})"]
     total, only, changed = (int(count or 0) for count in counts)
     back = max(0, (table.rows or 0) - (total - only))
-    lines = [f"{title}: lacks {_count(back, 'recovered row')}, has {only:,} more, and {changed:,} with other values"]
+    lines = [f"{title}: lacks {counted(back, 'recovered row')}, has {only:,} more, and {changed:,} with other values"]
     if unshared := sorted(set(old_columns) ^ set(new_columns)):
         lines.append(f"columns in only one of them, not compared: {join_names(unshared)}")
     if only or changed:
@@ -129,12 +130,8 @@ def _differences(connection: Any, old: Name, table: TablePlan) -> list[str]:
 
 def _more(plan: RestorePlan) -> list[str]:
     more = len(plan.tables) - MAX_TABLES
-    return [f"and {_count(more, 'more table')}"] if more > 0 else []
+    return [f"and {counted(more, 'more table')}"] if more > 0 else []
 
 
 def _drop_sql(schemas: Collection[str]) -> str:
     return " ".join(f"DROP SCHEMA {quoted(schema)};" for schema in schemas)
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -7,6 +7,7 @@ from typing import Literal
 
 from steps.report.junit import Suite
 from steps.report.page import Tile
+from steps.report.text import counted
 from steps.verify_backup.content import join_names
 from steps.verify_backup.record import Comparison, ReplayResult, VerificationRequest
 
@@ -60,8 +61,8 @@ def summarize(order: VerificationRequest, replay: ReplayResult | None) -> Compar
         return ComparisonSummary("different", detail.rstrip(), found)
     if uncompared:
         return ComparisonSummary("partial", uncompared, found)
-    counts = f"{_count(found.tables, 'table')} with {_count(found.rows, 'row')}"
-    counts += f", {_count(found.definitions, 'definition')} and {_count(found.accounts, 'account')}"
+    counts = f"{counted(found.tables, 'table')} with {counted(found.rows, 'row')}"
+    counts += f", {counted(found.definitions, 'definition')} and {counted(found.accounts, 'account')}"
     return ComparisonSummary("equal", f"The recovered copy equals {found.server}: {counts}.", found)
 
 
@@ -73,10 +74,6 @@ def _obstacle(order: VerificationRequest, replay: ReplayResult | None) -> str:
     if replay.problem:
         return "The binlog archive cannot be replayed"
     return (replay.comparison.reason if replay.comparison else "") or " ".join(replay.notes)
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'s' * (number != 1)}"
 
 
 def replay_problems(replay: ReplayResult | None) -> list[str]:
@@ -108,9 +105,9 @@ def comparison_tiles(summary: ComparisonSummary) -> list[Tile]:
     """Return the comparison's summary tile for the HTML report, if the comparison was requested."""
     found, title = summary.found, "Compared with the source"
     return {
-        "equal": [Tile(title, "equal", f"{_count(found.rows, 'row')} on {found.server}", "good")],
-        "different": [Tile(title, "differs", f"{_count(len(found.differences), 'difference')}", "bad")],
-        "partial": [Tile(title, "partly", f"{_count(len(found.uncompared), 'table')} not compared")],
+        "equal": [Tile(title, "equal", f"{counted(found.rows, 'row')} on {found.server}", "good")],
+        "different": [Tile(title, "differs", f"{counted(len(found.differences), 'difference')}", "bad")],
+        "partial": [Tile(title, "partly", f"{counted(len(found.uncompared), 'table')} not compared")],
         "not-run": [Tile(title, "no", "the comparison did not run")],
     }.get(summary.status, [])
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from steps.dumps.ddl_reader import Statement
 from steps.dumps.key_ranges import KeyRange
 from steps.mysql.connection import quoted
+from steps.report.text import counted
 from steps.restore.adapt_program import with_reads_sql_data
 from steps.restore.adapt_table import without_place
 from steps.restore.grants import object_of_grant
@@ -159,7 +160,7 @@ def describe_rows(source: TableChecksums, copy: TableChecksums, copy_rows: int) 
         checksum.keys for checksum in source.ranges if copy_ranges[checksum.keys] != (checksum.rows, checksum.total)
     ]
     if copy_rows != source.rows:
-        detail = f"has {copy_rows:,} row{'s' * (copy_rows != 1)} in the copy and {source.rows:,} {ON_SOURCE}"
+        detail = f"has {counted(copy_rows, 'row')} in the copy and {source.rows:,} {ON_SOURCE}"
     elif unequal:
         detail = f"has different values in the copy than {ON_SOURCE}"
     else:

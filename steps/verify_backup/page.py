@@ -11,6 +11,7 @@ from steps.dumps.manifest import MANIFEST, PHYSICAL
 from steps.report import page
 from steps.report.junit import Suite
 from steps.report.page import Tile
+from steps.report.text import counted
 from steps.report.verdict import MARKS, Outcome
 from steps.verify_backup.comparison_report import NOT_COMPARED, add_comparison_cases, comparison_tiles, replay_problems
 from steps.verify_backup.expectations import format_expectation
@@ -183,7 +184,7 @@ def facts(result: Result) -> dict[str, str]:
             "encrypted": "yes" if order.encrypted else "no",
         }
     if result.scratch:
-        servers = f"{result.scratch.servers} server{'s' * (result.scratch.servers > 1)}"
+        servers = counted(result.scratch.servers, "server")
         found["restored into"] = f"{result.scratch.name}, {servers}, MySQL {result.scratch.server_version}"
     return found
 
@@ -220,8 +221,8 @@ def limits(result: Result) -> list[str]:
     if order.mode == "full":
         found += [
             (
-                f"The time to restore was measured on a scratch cluster of {order.servers} "
-                f"server{'s' * (order.servers > 1)} under the load at that time. It covers the period from the API "
+                f"The time to restore was measured on a scratch cluster of {counted(order.servers, 'server')} "
+                "under the load at that time. It covers the period from the API "
                 "call to the end of the restore step, including pod startup. A cluster with more servers takes "
                 "longer, because each needs a copy of the data."
             ),

@@ -8,9 +8,10 @@ from typing import Any
 from steps.binlogs.documents import iso
 from steps.binlogs.rows import ROW_EVENTS
 from steps.dumps.name_pattern import suggestion
+from steps.report.text import counted
 from tiphys.binlogs.shortlist import Omitted, Shortlist
 from tiphys.binlogs.summary import Change, Summary
-from tiphys.binlogs.text import COLUMNS, counted, quoted_lines, wrap
+from tiphys.binlogs.text import COLUMNS, quoted_lines, wrap
 from tiphys.binlogs.window import Window
 
 MAX_OMITTED_LINES = 10

@@ -9,12 +9,13 @@ from rich.cells import cell_len, chop_cells
 
 from steps.binlogs.documents import iso
 from steps.binlogs.sql.tokens import Name
+from steps.report.text import counted
 from tiphys.binlogs.cells import Bare, Value
 from tiphys.binlogs.listing import change_lines, transaction_values
 from tiphys.binlogs.row_search import RowSearch, ShownRow
 from tiphys.binlogs.summary import Summary
 from tiphys.binlogs.table_layout import ENUM, SET, Layout
-from tiphys.binlogs.text import COLUMNS, counted, printable, quoted_lines, wrap
+from tiphys.binlogs.text import COLUMNS, printable, quoted_lines, wrap
 
 MAX_VALUE_CHARACTERS = 300
 _MAX_NAME_WIDTH = 24

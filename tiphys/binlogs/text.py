@@ -33,8 +33,3 @@ def quoted_lines(sql: str) -> list[str]:
     bar = "    | "
     lines = (line.removeprefix(bar) for line in wrap(sql, bar, bar))
     return [bar + part for line in lines for part in chop_cells(line, COLUMNS - len(bar))]
-
-
-def counted(number: int, noun: str) -> str:
-    """Format a count with its noun, such as "1 row" or "1,200 rows"."""
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"

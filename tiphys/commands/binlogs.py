@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from tiphys.binlogs.text import counted, wrap
+from steps.report.text import counted
+from tiphys.binlogs.text import wrap
 from tiphys.binlogs.window import DEFAULT_WINDOW, parse_window
 from tiphys.commands.backups import endpoint_option
 from tiphys.commands.runs import cluster_options

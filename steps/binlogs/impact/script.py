@@ -10,6 +10,7 @@ from typing import NamedTuple
 from steps.binlogs.sql.definition import Definition
 from steps.binlogs.sql.tokens import Name
 from steps.mysql.gtid import Gtid, GtidSet
+from steps.report.text import counted
 
 MAX_LISTED = 10_000
 """Maximum number of transactions that a conflict lists. Further transactions are only counted."""
@@ -81,7 +82,7 @@ class Conflict(NamedTuple):
 
     def __str__(self) -> str:
         more = self.cause.count - 1
-        others = f" (and {more:,} more transaction{'s' * (more > 1)})" if more > 0 else ""
+        others = f" (and {counted(more, 'more transaction')})" if more > 0 else ""
         return f"{self.subject}: {self.cause.reason}{others}"
 
 
