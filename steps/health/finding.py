@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from steps.report.text import join_names
+
 OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
 SEVERITIES = (OK, UNKNOWN, WARNING, CRITICAL)
 
@@ -41,4 +43,4 @@ def health(findings: Sequence[Finding]) -> str:
 
 def first(items: Sequence[str], most: int = 5) -> str:
     """Format the first items of a list for a message, as in ``a, b and 3 more``."""
-    return ", ".join(items[:most]) + (f" and {len(items) - most} more" if len(items) > most else "")
+    return join_names(items, most)

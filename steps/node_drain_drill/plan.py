@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from steps.drills.guards import ALLOWED_LABEL, SETTINGS, DrillFacts
 from steps.kube.drain import FINISHED, MARGIN_SECONDS, OWN_STEP, Action, Decision, servers_that_wait
 from steps.node_drain_drill.inventory import DrainOptions, NodeInventory
+from steps.report.text import join_names
 from steps.report.verdict import count
 
 WIDTH = 80
@@ -155,7 +156,5 @@ def _skipped_pods(inventory: NodeInventory) -> Iterator[tuple[str, str]]:
 def _other_nodes(inventory: NodeInventory) -> str:
     if not inventory.open_nodes:
         return "no other node is schedulable, so evicted pods wait until the node is uncordoned"
-    names = ", ".join(inventory.open_nodes[:6]) + (
-        f" and {len(inventory.open_nodes) - 6} more" if inventory.open_nodes[6:] else ""
-    )
+    names = join_names(inventory.open_nodes, 6)
     return f"{names} {'is' if len(inventory.open_nodes) == 1 else 'are'} schedulable (free capacity was not checked)"

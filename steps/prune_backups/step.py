@@ -34,6 +34,7 @@ from steps.prune_backups.binlogs import PrunedHistory, prune_binlogs
 from steps.prune_backups.ownership import Ownership
 from steps.prune_backups.removal import REMOVING, PrunePlan, apply, finish_removals
 from steps.prune_backups.retention import Candidate, RetentionRules, decide
+from steps.report.text import join_names
 from steps.s3.bucket import Bucket
 from steps.s3.inventory import list_objects, list_uploads
 
@@ -269,7 +270,7 @@ def _outputs(
     kept = len(plan.decisions) - len(removed)
     leftovers = len(unfinished) + len(plan.uploads) + sum(history.uploads for history in binlogs)
     verb = "would remove" if dry_run else "removed"
-    names = ", ".join(removed[:5]) + (f" and {len(removed) - 5} more" if len(removed) > 5 else "")
+    names = join_names(removed, 5)
     line = f"{verb} {len(removed)} of {len(plan.decisions)} backups{': ' * bool(removed)}{names}; {leftovers} leftovers"
     if binlogs:
         line += f"; {sum(history.objects for history in binlogs)} objects of the binlog archive"

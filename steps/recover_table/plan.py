@@ -21,7 +21,7 @@ from steps.dumps.name_pattern import NamePattern, split_name, suggestion
 from steps.dumps.server_schema import Selection
 from steps.errors import BadParameters, Refused
 from steps.recover_table.request import Request
-from steps.restore.load_tables import join_names
+from steps.report.text import join_names
 from steps.restore.staging import ForeignKey
 from steps.restore.swap_catalog import FOREIGN_KEY, TRIGGER, Attached
 from steps.restore.swap_children import ChildKey

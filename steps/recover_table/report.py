@@ -10,10 +10,9 @@ from steps.dumps.restore_state import read_restores
 from steps.dumps.scope import read_existing_objects
 from steps.mysql.connection import query, quoted, refuses_statement
 from steps.recover_table.request import Request
-from steps.report.text import counted
+from steps.report.text import counted, join_names
 from steps.restore import old_rows, swap_children
 from steps.restore.displaced_tables import read_displaced
-from steps.restore.load_tables import join_names
 from steps.restore.staging import Name, live_name, qualified
 from steps.restore.swap_constraints import planned_constraints
 

@@ -27,8 +27,8 @@ from steps.log import log
 from steps.mysql.connection import query
 from steps.recover_table.before_swap import prepare_child_keys, raise_counters
 from steps.recover_table.request import NAME, Request
+from steps.report.text import join_names
 from steps.restore.load import RestoreOutputs, restore_from
-from steps.restore.load_tables import join_names
 from steps.restore.missing import MissingObjects
 from steps.restore.replace import Hooks
 from steps.restore.rows import Target

@@ -19,6 +19,7 @@ from steps.dumps.source import Source
 from steps.errors import Refused, StepError, Temporary
 from steps.log import log
 from steps.mysql.connection import query
+from steps.report.text import join_names
 from steps.restore import displaced_tables
 from steps.restore import gtids as load_gtids
 from steps.restore import objects as load_objects
@@ -26,7 +27,7 @@ from steps.restore.disabled_events import with_disabled_events
 from steps.restore.grants import grant_privileges
 from steps.restore.load_statements import load_statement
 from steps.restore.load_tables import count_rows as count_rows  # noqa: PLC0414 - released under this name
-from steps.restore.load_tables import join_names, load_tables, refuse_incomplete
+from steps.restore.load_tables import load_tables, refuse_incomplete
 from steps.restore.missing import MissingObjects, describe_missing, read_missing
 from steps.restore.old_rows import describe_old_rows
 from steps.restore.replace import Hooks, discard, replace_tables

@@ -14,6 +14,7 @@ from steps.dumps.source import Source
 from steps.errors import StepError
 from steps.log import log
 from steps.mysql.connection import query, quoted
+from steps.report.text import join_names
 from steps.restore import indexes as load_indexes
 from steps.restore import objects as load_objects
 from steps.restore.histograms import create_histograms
@@ -71,11 +72,6 @@ def refuse_incomplete(connection: Any, state: Restore) -> None:
             "cause, or set accept-missing=true to replace the old objects anyway. The rejected objects will then be "
             "missing."
         )
-
-
-def join_names(names: list[str], most: int = 20) -> str:
-    """Join names with commas for a message, showing at most `most` of them."""
-    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
 
 
 def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from steps.mysql.topology import Topology
+from steps.report.text import join_names
 
 OPEN_SECONDS = 10
 """Minimum age at which an open transaction is reported as a finding."""
@@ -189,7 +190,7 @@ def _table_findings(inventory: GroupInventory) -> list[Finding]:
         findings.append(
             Finding(
                 "engines",
-                f"{_abbreviated(inventory.engines)}",
+                f"{join_names(inventory.engines, 5)}",
                 "Only InnoDB transactions can be certified, so the group rejects writes to these tables (error 3098)",
                 "ALTER TABLE ... ENGINE=InnoDB",
             )
@@ -198,7 +199,7 @@ def _table_findings(inventory: GroupInventory) -> list[Finding]:
         findings.append(
             Finding(
                 "tables-without-key",
-                f"{_abbreviated(inventory.keyless)}",
+                f"{join_names(inventory.keyless, 5)}",
                 "Conflict detection needs a key, so the group rejects writes to these tables in either mode (error "
                 "3098)",
                 "ALTER TABLE ... ADD PRIMARY KEY",
@@ -209,7 +210,7 @@ def _table_findings(inventory: GroupInventory) -> list[Finding]:
         findings.append(
             Finding(
                 "cascading-foreign-keys",
-                f"{_abbreviated(inventory.cascades)}",
+                f"{join_names(inventory.cascades, 5)}",
                 "Cascaded changes are not certified, so in multi-primary mode the group rejects all writes to the "
                 "child tables and cascading writes to the parent tables (error 3098)",
                 "change the keys to RESTRICT and let the application delete the child rows",
@@ -243,11 +244,6 @@ def _session_findings(inventory: GroupInventory) -> list[Finding]:
             )
         )
     return findings
-
-
-def _abbreviated(names: Sequence[str]) -> str:
-    text = ", ".join(names[:5])
-    return text + (f" and {len(names) - 5} more" if len(names) > 5 else "")
 
 
 def unaccepted(findings: Collection[Finding], accepted: Collection[str]) -> list[Finding]:

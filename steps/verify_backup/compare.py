@@ -23,10 +23,11 @@ from steps.log import log
 from steps.mysql.connection import Credentials, query
 from steps.mysql.gtid import GtidSet
 from steps.polling import now, poll
+from steps.report.text import join_names
 from steps.restore.load import release_of
 from steps.restore.rows import Target
 from steps.verify_backup.checksums import checksum_again
-from steps.verify_backup.content import READ_TIMEOUT_SECONDS, join_names
+from steps.verify_backup.content import READ_TIMEOUT_SECONDS
 from steps.verify_backup.differences import compare_inventories, describe_rows
 from steps.verify_backup.inventory import ObjectName, TableVersion, read_inventory
 from steps.verify_backup.record import Comparison, Difference

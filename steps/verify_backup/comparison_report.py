@@ -7,8 +7,7 @@ from typing import Literal
 
 from steps.report.junit import Suite
 from steps.report.page import Tile
-from steps.report.text import counted
-from steps.verify_backup.content import join_names
+from steps.report.text import counted, join_names
 from steps.verify_backup.record import Comparison, ReplayResult, VerificationRequest
 
 Status = Literal["equal", "different", "partial", "not-run", "not-requested"]

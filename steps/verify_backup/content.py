@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import threading
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from typing import Any
@@ -23,15 +23,13 @@ from steps.dumps.stored_columns import differing_columns, zoned_columns
 from steps.errors import StepError, Temporary
 from steps.log import Progress, log
 from steps.mysql.connection import NO_CLIENT_LIMITS, query, quoted, session, translate_error
+from steps.report.text import join_names
 from steps.restore.objects import missing_accounts
 from steps.restore.rows import Target
 from steps.verify_backup.record import ObjectCounts, TableResult
 
 READ_TIMEOUT_SECONDS = 4 * 3600.0
 """Timeout per statement. CHECK TABLE returns nothing until it has read the whole table."""
-
-MAX_NAMES = 20
-"""The maximum number of names listed in one finding."""
 
 
 @dataclass
@@ -273,8 +271,3 @@ def _kind(kind: str, expected: set[str], found: set[str]) -> ObjectCounts:
     if more := sorted(found - expected):
         bad.append(f"{kind} that are not in the backup: {join_names(more)}")
     return ObjectCounts(kind, len(expected), len(found), tuple(bad))
-
-
-def join_names(names: Sequence[str], most: int = MAX_NAMES) -> str:
-    """Join names with commas for a message, showing at most `most` of them."""
-    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

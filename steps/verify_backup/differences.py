@@ -10,13 +10,12 @@ from dataclasses import dataclass, field, replace
 from steps.dumps.ddl_reader import Statement
 from steps.dumps.key_ranges import KeyRange
 from steps.mysql.connection import quoted
-from steps.report.text import counted
+from steps.report.text import counted, join_names
 from steps.restore.adapt_program import with_reads_sql_data
 from steps.restore.adapt_table import without_place
 from steps.restore.grants import object_of_grant
 from steps.verify_backup.accounts import PASSWORD_HASH
 from steps.verify_backup.checksums import TableChecksums
-from steps.verify_backup.content import join_names
 from steps.verify_backup.definitions import describe_difference, normalize
 from steps.verify_backup.inventory import Inventory, ObjectName
 from steps.verify_backup.record import Difference

@@ -14,9 +14,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from steps.dumps.manifest import MANIFEST
+from steps.report.text import join_names
 from steps.report.verdict import Outcome
 from steps.verify_backup.comparison_report import ComparisonSummary, describe_recovery, replay_problems, summarize
-from steps.verify_backup.content import join_names
 from steps.verify_backup.expectations import format_expectation
 from steps.verify_backup.record import (
     Damage,

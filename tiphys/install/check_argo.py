@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from steps.mysql.innodbcluster import BINLOGS_LABEL
+from steps.report.text import join_names
 from tiphys.install import argo_config, instance
 from tiphys.install.argo_config import ArgoConfig
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
@@ -82,7 +83,7 @@ def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: 
 def check_installed(installed: list[Object], instance_id: str) -> Iterator[Finding]:
     """Yield an error if an installed object starts runs with another instance ID, for example after a partial patch."""
     if names := [display_name(manifest) for manifest in installed if instance.ids_of(manifest) - {instance_id}]:
-        shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
+        shown = join_names(names, 3)
         text = f"{shown}: expected runs with {_describe(instance_id)}; other runs stay Pending"
         fix = (f"run `tiphys install --instance-id {instance_id or instance.NONE}`; for Kustomize see docs/install.md",)
         yield Finding(INSTANCE, ERROR, text, fix)

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps import polling
+from steps.report.text import join_names
 from tiphys.install import applyset, existing, node_permissions, order, ownership
 from tiphys.install.kube import Kube, UnknownKind, display_name
 from tiphys.install.plan import THREADS, members
@@ -321,9 +322,7 @@ def _remove_namespace(kube: Kube, namespace: Object, deadline: float, report: Re
 
 
 def _summarize(objects: list[Object]) -> str:
-    names = sorted(map(display_name, objects))
-    rest = f" and {len(names) - SHOWN} more" if len(names) > SHOWN else ""
-    return ", ".join(names[:SHOWN]) + rest
+    return join_names(sorted(map(display_name, objects)), SHOWN)
 
 
 def _is_same(expected: Object, live: Object | None) -> bool:

@@ -14,6 +14,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
 from steps.polling import poll
+from steps.report.text import join_names
 from tiphys.local.process.files import write_whole
 
 STATE_FORMAT = 1
@@ -136,7 +137,7 @@ def other_files(home: Path) -> str:
     if not home.exists() or (home / STAMP).exists():
         return ""
     others = sorted(path.name for path in home.iterdir() if path.name not in _BEFORE_STAMP)
-    return ", ".join(others[:3]) + (f" and {len(others) - 3} more" if len(others) > 3 else "")
+    return join_names(others, 3)
 
 
 def write_format(home: Path) -> None:
