@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 import click
 
 from steps.declare import option
-from steps.parameters import OBJECT_NAME
+from steps.errors import BadParameters
+from steps.parameters import OBJECT_NAME, Text
 
 workflow = option(
     "--workflow",
@@ -29,3 +32,17 @@ allow_restart_outage = option(
     "the restart. With two, it is down if either server fails during a restart. Cannot be set through "
     "a webhook.",
 )
+
+
+def finding_names(example: str = "") -> Text:
+    """Return the type of an `accept` parameter."""
+    description = "a comma-separated list of finding names"
+    return Text(description, "a-z,-", 120, first="a-z", last="a-z", form="choices", example=example)
+
+
+def accepted_findings(accept: str | None, acceptable: Collection[str]) -> list[str]:
+    """Parse an `accept` parameter into finding names. Raise BadParameters if one is not in `acceptable`."""
+    names = [name for name in (accept or "").split(",") if name]
+    if unknown := [name for name in names if name not in acceptable]:
+        raise BadParameters(f"accept: {', '.join(unknown)} cannot be accepted. Valid values: {', '.join(acceptable)}")
+    return names

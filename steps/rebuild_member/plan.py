@@ -10,6 +10,7 @@ from steps.errors import BadParameters
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import pod_name
 from steps.mysql.topology import Member, Topology
+from steps.options import accepted_findings
 from steps.report.verdict import count
 
 NAME = "rebuild-member"
@@ -77,10 +78,7 @@ def resolve_member(cluster: str, servers: int, member: str) -> str:
 
 def parse_accepted(accept: str | None) -> frozenset[str]:
     """Parse the `accept` parameter. Raise BadParameters if a name is not in `ACCEPTABLE`."""
-    names = frozenset(filter(None, (accept or "").split(",")))
-    if unknown := sorted(names.difference(ACCEPTABLE)):
-        raise BadParameters(f"accept: {', '.join(unknown)} cannot be accepted. Valid values: {', '.join(ACCEPTABLE)}")
-    return names
+    return frozenset(accepted_findings(accept, ACCEPTABLE))
 
 
 def donors(topology: Topology, pod: str) -> tuple[Member, ...]:

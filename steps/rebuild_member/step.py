@@ -18,13 +18,14 @@ from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
 from steps.options import dry_run as dry_run_option
+from steps.options import finding_names
 from steps.options import workflow as workflow_option
 from steps.parameters import Text
 from steps.rebuild_member import result, survey, volume
 from steps.rebuild_member.plan import NAME, Facts, describe_plan, losses, parse_accepted, refusals, resolve_member
 
 MEMBER = Text("a pod name or an ordinal", "a-z0-9.-", 253, first="a-z0-9", last="a-z0-9", example="orders-db-2")
-ACCEPT = Text("a comma-separated list of finding names", "a-z,-", 120, first="a-z", last="a-z", form="choices")
+ACCEPT = finding_names()
 UID = Text("a UID", "0-9a-f-", 36)
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 

@@ -19,6 +19,7 @@ from steps.log import log
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.topology import Topology, read_topology
 from steps.mysql.waiting import read_cluster, read_settled_cluster
+from steps.options import accepted_findings, finding_names
 from steps.options import dry_run as dry_run_option
 from steps.options import workflow as workflow_option
 from steps.parameters import OBJECT_NAME, Text
@@ -32,15 +33,7 @@ from steps.termination import stop_on_sigterm
 WIDTH = 100
 """Maximum width of the summary, in columns."""
 LIFETIME = Text("a duration such as 30m", "0-9smhd", 12, first="1-9", last="smhd", form="duration")
-ACCEPT = Text(
-    "a comma-separated list of finding names",
-    "a-z,-",
-    120,
-    first="a-z",
-    last="a-z",
-    form="choices",
-    example=",".join(list(ACCEPTABLE)[:2]),
-)
+ACCEPT = finding_names(example=",".join(list(ACCEPTABLE)[:2]))
 
 
 @dataclass(frozen=True)
@@ -274,10 +267,7 @@ def _outputs(
 
 def parse_accepted(accept: str | None) -> list[str]:
     """Parse the `accept` parameter into finding names. Raise BadParameters if one is not in `ACCEPTABLE`."""
-    names = [name for name in (accept or "").split(",") if name]
-    if unknown := [name for name in names if name not in ACCEPTABLE]:
-        raise BadParameters(f"accept: {', '.join(unknown)} cannot be accepted. Valid values: {', '.join(ACCEPTABLE)}")
-    return names
+    return accepted_findings(accept, ACCEPTABLE)
 
 
 def parse_lifetime(lifetime: str) -> int:
