@@ -37,7 +37,7 @@ _BINARY = frozenset(
         "vector",
     }
 )
-_TEXT = frozenset({"char", "varchar", "tinytext", "text", "mediumtext", "longtext"})
+TEXT_TYPES = frozenset({"char", "varchar", "tinytext", "text", "mediumtext", "longtext"})
 _ROUND_TRIP_CHARSETS = frozenset(
     {"utf8mb4", "utf8mb3", "utf16", "utf16le", "utf32", "ascii", "latin1", "latin2", "latin5", "latin7", "macce"}
     | {"cp850", "cp852", "cp866", "keybcs2", "koi8r", "koi8u", "macroman"}
@@ -111,7 +111,7 @@ class Column:
         kind = self.type.lower()
         if kind in ("enum", "set"):
             return self.charset in _WIDE_CHARSETS
-        return kind in _BINARY or (kind in _TEXT and self.charset not in _ROUND_TRIP_CHARSETS)
+        return kind in _BINARY or (kind in TEXT_TYPES and self.charset not in _ROUND_TRIP_CHARSETS)
 
     @property
     def integer(self) -> bool:
@@ -123,7 +123,7 @@ class Column:
         kind = self.type.lower()
         if self.encoded:
             return BASE64
-        if kind in _TEXT or kind in ("enum", "set", "json"):
+        if kind in TEXT_TYPES or kind in ("enum", "set", "json"):
             return ESCAPED
         if self.integer or kind in _PLAIN:
             return PLAIN

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from steps.dumps.columns import as_text
 from steps.dumps.server_schema import SchemaInfo
 from steps.dumps.table_definition import read_exact_definition
 from steps.errors import StepError
@@ -55,9 +56,7 @@ def _show_create(connection: Any, sql: str) -> dict[str, str]:
 
 
 def _text(value: Any) -> str:
-    if isinstance(value, bytes | bytearray):
-        return value.decode()
-    return "" if value is None else str(value)
+    return "" if value is None else as_text(value)
 
 
 def table(connection: Any, header: Header, schema: str, name: str) -> str:

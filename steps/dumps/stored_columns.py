@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from steps.dumps.columns import TEXT_TYPES
 from steps.dumps.ddl_reader import create_table
 from steps.log import log
 from steps.mysql.connection import query, quoted, refuses_statement, unquoted
@@ -35,7 +36,6 @@ OFFSETS = tuple(
 
 _COLUMN = re.compile(r"  (`(?:[^`]|``)*`) (\w+)(?:\(([\d,]+)\))?( unsigned)?[^\n]*?(?: GENERATED ALWAYS AS \(|(?=\n))")
 _TOKEN = re.compile(r"'(?:[^'\\]|''|\\.)*'|`(?:[^`]|``)*`|[()]", re.DOTALL)
-_TEXT = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
 _CASTS = {"timestamp": "DATETIME", "tinyint": "SIGNED", "smallint": "SIGNED", "mediumint": "SIGNED", "int": "SIGNED"}
 _CASTS |= {"bigint": "SIGNED"} | {kind: kind.upper() for kind in ("date", "datetime", "time", "year", "decimal")}
 """For each column type, the CAST target that converts a value as the server would when storing it."""
@@ -60,7 +60,7 @@ class ZonedColumn:
     @property
     def differs_sql(self) -> str:
         """SQL condition that is true if a row's stored value differs from the value this session would compute."""
-        if self.type in _TEXT:
+        if self.type in TEXT_TYPES:
             stored, computed = (
                 f"CAST(RTRIM(CONVERT({operand} USING utf8mb4)) AS BINARY)" for operand in self._operands
             )
