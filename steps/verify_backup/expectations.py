@@ -23,10 +23,10 @@ from typing import Any
 
 from steps.errors import BadParameters
 from steps.parameters import Text
+from steps.parameters.spelling import duration_seconds
 
 DURATION = Text("a duration such as 90s, 15m, 12h or 2d", "0-9smhd", 12, first="0-9", last="smhd", form="duration")
 
-_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _COMPARED = re.compile(r"\s*(>=|<=|==|!=|<>|=|>|<)\s*(.+?)\s*", re.DOTALL)
 _AGED = re.compile(r"\s*(newer|older)\s+than\s+(.+?)\s*", re.IGNORECASE)
 _AGE_PART = re.compile(r"(\d+(?:\.\d+)?|an?\b)\s*([a-z]+)(?:,?\s+and\s+|,?\s*)", re.IGNORECASE)
@@ -56,9 +56,9 @@ MAX_CHARACTERS = 200
 
 def parse_duration(text: str) -> float:
     """Convert a duration such as ``90s``, ``15m``, ``1h30m`` or ``2d`` to seconds, or raise BadParameters."""
-    if not re.fullmatch(r"(\d+[smhd])+", text):
+    if (seconds := duration_seconds(text)) is None:
         raise BadParameters(f"{text[:30]!r} is not a duration. Use a number with s, m, h or d, such as 90s or 2d.")
-    return float(sum(int(number) * _UNITS[unit] for number, unit in re.findall(r"(\d+)([smhd])", text)))
+    return float(seconds)
 
 
 def check_expectation(expect: Any) -> None:
