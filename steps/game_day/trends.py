@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from steps.game_day.history import BASELINE_RUNS, Record
+from steps.game_day.history import BASELINE_RUNS, MOST, Record
 from steps.game_day.result import Trend
 from steps.report.svg import Drawing, Scale, number, ticks
 from steps.report.verdict import seconds
 
 HEIGHT = 118.0
-MOST = 40
-"""Maximum number of recent runs in a chart."""
 
 
 def chart(trend: Trend, width: float) -> str:
