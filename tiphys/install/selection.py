@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, replace
 
 from steps.s3.settings import SECRET
@@ -10,11 +9,11 @@ from tiphys.install import applyset, artifacts, credentials, existing, images, i
 from tiphys.install.existing import Existing
 from tiphys.install.kube import Kube
 from tiphys.install.pack import GITHUB, SIZES, TLS, InstallOptions
+from tiphys.install.shared_bus import check_namespace
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 
 NONE = "none"
 """Value of `--events-namespace` that stops using a shared event bus."""
-_NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
 @dataclass(frozen=True)
@@ -36,11 +35,8 @@ class Parts:
             )
         if shared and self.events is False:
             raise ToolError("--events-namespace cannot be combined with --no-events; omit one of them")
-        if shared and not _NAMESPACE.fullmatch(self.events_namespace):
-            raise ToolError(
-                f"--events-namespace {self.events_namespace!r} is not a valid namespace name; use at most 63 "
-                "lowercase letters, digits and hyphens"
-            )
+        if shared:
+            check_namespace(self.events_namespace)
 
 
 @dataclass(frozen=True)

@@ -48,6 +48,15 @@ def shared_name(name: str, namespace: str) -> str:
     return f"tiphys-{namespace}-{ending}"
 
 
+def check_namespace(events_namespace: str) -> None:
+    """Raise ToolError if the value of `--events-namespace` is not a valid namespace name."""
+    if not _NAMESPACE.fullmatch(events_namespace):
+        raise ToolError(
+            f"--events-namespace {events_namespace!r} is not a valid namespace name: use at most 63 lowercase "
+            "letters, digits and '-'. `kubectl get eventbus -A` lists the namespaces that have a bus"
+        )
+
+
 def move_to_shared_bus(objects: list[Object], namespace: str, events_namespace: str) -> list[Object]:
     """Return the objects for `namespace`, changed to use the event bus `default` in `events_namespace`.
 
@@ -58,11 +67,7 @@ def move_to_shared_bus(objects: list[Object], namespace: str, events_namespace: 
     """
     if not events_namespace:
         return objects
-    if not _NAMESPACE.fullmatch(events_namespace):
-        raise ToolError(
-            f"--events-namespace {events_namespace!r} is not a valid namespace name: use at most 63 lowercase "
-            "letters, digits and '-'. `kubectl get eventbus -A` lists the namespaces that have a bus"
-        )
+    check_namespace(events_namespace)
     result = []
     for manifest in objects:
         if parts.part_of(manifest) != parts.EVENTS:
