@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from tiphys.local.api.label_selectors import selects
 from tiphys.local.api.registry import Kind
 from tiphys.local.apiserver.errors import bad_request
 
@@ -140,23 +141,11 @@ def _field(path: list[str], is_equal: bool, value: str) -> Predicate:
 def selector_matches(selector: dict[str, Any] | None, labels: Mapping[str, str]) -> bool:
     """Return whether `labels` satisfy a LabelSelector object (matchLabels and matchExpressions).
 
-    As in policy/v1, an empty selector matches everything and None matches nothing.
+    As in policy/v1, an empty selector matches everything and None matches nothing. A selector with an invalid
+    operator also matches nothing.
     """
-    if selector is None:
-        return False
-    if any(labels.get(key) != value for key, value in (selector.get("matchLabels") or {}).items()):
-        return False
-    for term in selector.get("matchExpressions") or ():
-        key, operator, values = term["key"], term["operator"], term.get("values") or []
-        matches = {
-            "In": labels.get(key) in values,
-            "NotIn": labels.get(key) not in values,
-            "Exists": key in labels,
-            "DoesNotExist": key not in labels,
-        }.get(operator, False)
-        if not matches:
-            return False
-    return True
+    operators = {term["operator"] for term in (selector or {}).get("matchExpressions") or ()}
+    return operators <= {"In", "NotIn", "Exists", "DoesNotExist"} and selects(selector, labels)
 
 
 def selector_text(selector: dict[str, Any] | None) -> str:
