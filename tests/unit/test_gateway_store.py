@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
 import sqlite3
 from pathlib import Path
 from typing import Any
@@ -67,7 +68,7 @@ async def test_id_of_a_rejected_event_is_never_reused(tmp_path: Path) -> None:
 
 async def test_generated_name_is_never_reused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     letters = iter("aaaaa" * 2 + "bbbbb")
-    monkeypatch.setattr(store_module.secrets, "choice", lambda _: next(letters))
+    monkeypatch.setattr(secrets, "choice", lambda _: next(letters))
     store = Store(tmp_path / "events.sqlite")
     assert [(await store.accept(workflow("c"))).name for _ in range(2)] == ["t-aaaaa", "t-bbbbb"]
     await store.close()

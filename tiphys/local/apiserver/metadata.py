@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-import secrets
 import uuid
 from typing import Any
 
+from tiphys.local.api.object_meta import random_suffix
 from tiphys.local.api.registry import Kind, by_kind
 from tiphys.local.api.timestamps import now
 from tiphys.local.apiserver.errors import Cause, bad, conflict, forbidden_field, invalid, required
@@ -33,8 +33,6 @@ _TEXT = {
     "segment": "must not be '.' or '..' and must not contain '/' or '%'",
 }
 _ANNOTATIONS_LIMIT = 256 * 1024
-_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-"""Characters for generated name suffixes. Vowels and vowel-like digits are excluded to avoid forming words."""
 
 
 def is_label(name: object) -> bool:
@@ -44,7 +42,7 @@ def is_label(name: object) -> bool:
 
 def name_from(prefix: str) -> str:
     """Return a unique name from a metadata.generateName prefix and a random suffix."""
-    return prefix[:58] + "".join(secrets.choice(_ALPHABET) for _ in range(5))
+    return prefix[:58] + random_suffix()
 
 
 def stamp_new(kind: Kind, obj: dict[str, Any]) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 
 from tiphys.local.api.errors import Conflict, NotFound
 from tiphys.local.api.informer import WorkQueue, reconcile_loop
+from tiphys.local.api.object_meta import random_suffix
 from tiphys.local.api.timestamps import now
 from tiphys.local.controllers.caches import Caches
 from tiphys.local.controllers.podstate import (
@@ -21,7 +22,6 @@ from tiphys.local.controllers.podstate import (
     pod_from_template,
     with_condition,
 )
-from tiphys.local.controllers.replicaset import random_suffix
 
 BACKOFF_LIMIT = 6
 

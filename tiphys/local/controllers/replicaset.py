@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Mapping
 from typing import Any
 
 from tiphys.local.api.errors import Conflict, NotFound
 from tiphys.local.api.informer import WorkQueue, reconcile_loop
+from tiphys.local.api.object_meta import random_suffix
 from tiphys.local.controllers.caches import Caches
 from tiphys.local.controllers.podstate import is_active, is_deleted, is_ready, labels, owned_by, pod_from_template
-
-_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-"""Characters that Kubernetes uses for random name suffixes. Vowels are excluded to avoid forming words."""
-
-
-def random_suffix() -> str:
-    return "".join(secrets.choice(_ALPHABET) for _ in range(5))
 
 
 def removal_order(pod: Mapping[str, Any]) -> tuple[Any, ...]:

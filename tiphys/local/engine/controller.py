@@ -20,9 +20,10 @@ from datetime import UTC, datetime, timedelta
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import Conflict, Invalid, NotFound
 from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of
+from tiphys.local.api.object_meta import version_of
 from tiphys.local.api.timestamps import format_time, parse_time
 from tiphys.local.engine.locks import Locks
-from tiphys.local.engine.model import COMPLETED_LABEL, PHASE_LABEL, Json, PodView, SpecError, any_int, version_of
+from tiphys.local.engine.model import COMPLETED_LABEL, PHASE_LABEL, Json, PodView, SpecError, any_int
 from tiphys.local.engine.operate import ENDED, Outcome, advance
 from tiphys.local.engine.pod_manager import PodManager
 from tiphys.local.engine.spec import Lookup

@@ -16,8 +16,9 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, Conflict, NotFound
 from tiphys.local.api.informer import Informer, Key, WorkQueue, key_of
+from tiphys.local.api.object_meta import version_of
 from tiphys.local.api.timestamps import format_time, parse_time
-from tiphys.local.engine.model import CRON_LABEL, SCHEDULED_TIME, Json, SpecError, merged, version_of
+from tiphys.local.engine.model import CRON_LABEL, SCHEDULED_TIME, Json, SpecError, merged
 from tiphys.local.engine.operate import ENDED
 from tiphys.local.engine.substitute import UnresolvedError, substitute
 from tiphys.local.engine.supported import check

@@ -88,11 +88,6 @@ def parse_duration(text: str | int) -> timedelta:
     return timedelta(seconds=sum(float(number) * _UNITS[unit] for number, unit in parts))
 
 
-def version_of(obj: Mapping[str, Any]) -> int:
-    """Return an object's `resourceVersion` as an integer. On the local API server, resource versions are counters."""
-    return int(obj["metadata"]["resourceVersion"])
-
-
 def text_of(value: Any) -> str:
     """Return a parameter value as a string, converting numbers and booleans like Argo's AnyString."""
     return value if isinstance(value, str) else json.dumps(value)

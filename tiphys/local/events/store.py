@@ -10,16 +10,15 @@ import asyncio
 import hashlib
 import json
 import logging
-import secrets
 import sqlite3
 import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from tiphys.local.api.object_meta import random_suffix
+
 KEEP_SECONDS = 7 * 24 * 3600.0
-SUFFIX_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-"""Characters for the suffix of a generated name. As in Kubernetes, vowels are excluded to avoid forming words."""
 
 log = logging.getLogger(__name__)
 
@@ -261,7 +260,7 @@ class Store:
         namespace, digest = meta["namespace"], fingerprint(workflow)
         while True:
             if prefix is not None:
-                meta["name"] = prefix + "".join(secrets.choice(SUFFIX_ALPHABET) for _ in range(5))
+                meta["name"] = prefix + random_suffix()
             text = json.dumps({**workflow, "metadata": meta})
             # Generate the row ID here, because SQLite would reuse the highest ID after its row is deleted.
             # IDs must never be reused, because they also identify tasks and dead letters.

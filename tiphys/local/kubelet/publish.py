@@ -14,14 +14,10 @@ from typing import Any
 
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError, Conflict, Invalid, NotFound
+from tiphys.local.api.object_meta import version_of
 from tiphys.local.api.retry import retry_on_conflict
 
 log = logging.getLogger(__name__)
-
-
-def version(obj: dict[str, Any]) -> int:
-    """Return an object's resourceVersion as an integer. A higher value means a newer state."""
-    return int(obj["metadata"].get("resourceVersion") or 0)
 
 
 class StatusWriter:
@@ -38,7 +34,7 @@ class StatusWriter:
 
     def observe(self, pod: dict[str, Any]) -> None:
         """Store `pod` if it is newer than the latest known Pod object."""
-        if version(pod) > version(self.pod):
+        if version_of(pod) > version_of(self.pod):
             self.pod = pod
             self.mark()
 
