@@ -37,6 +37,7 @@ from steps.undo.step import drill_undo
 from steps.workload.attempts import Outcome
 from steps.workload.verification import verify
 from tiphys.local.process.launch import main_process
+from tiphys.local.process.proc_stat import read_stat
 from tiphys.local.process.settings import NAMESPACE, Settings
 
 FROZEN_SECONDS = 3.0
@@ -66,7 +67,7 @@ class FrozenRouters(Fault):
         started = time.monotonic()
         try:
             time.sleep(FROZEN_SECONDS)
-            self._stopped = all(process_state(pid) == "T" for pid in self._pids)
+            self._stopped = all((stat := read_stat(pid)) and stat.state == "T" for pid in self._pids)
         finally:
             self.frozen_seconds = time.monotonic() - started
             for pid in self._pids:
@@ -89,11 +90,6 @@ class Nothing(Crash):
     def detection_timeout(self, target: Target) -> float:
         """Return a short timeout, because the fault will never be detected."""
         return 3.0
-
-
-def process_state(pid: int) -> str:
-    """Return the state letter of a process."""
-    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
 
 
 def router_pids(kube: Kube, cluster: str, home: Path) -> list[int]:

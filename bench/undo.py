@@ -25,7 +25,8 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
 
 from backup_server import test_address, versity_bucket
 from binlog_help import Archived, sql
-from mysql_group import ROOT, Server, mysql_group
+from mysql_group import ROOT, mysql_group
+from restore import used
 from undo_help import start_undo
 
 from steps.binlogs.piece_file import PieceWriter
@@ -39,12 +40,6 @@ COLUMNS = (
 )
 ROWS_PER_INSERT = 5000
 PIECES = 30
-
-
-def server_cpu(server: Server) -> float:
-    assert server.process
-    fields = Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / 100
 
 
 def insert(cluster: Archived, table: str, ids: range) -> float:
@@ -78,20 +73,20 @@ def age(cluster: Archived, pieces: int) -> None:
 
 def undo(cluster: Archived, gtids: GtidSet, rows: int) -> dict[str, Any]:
     cluster.catch_up()
-    cpu = server_cpu(cluster.primary)
+    cpu = used([cluster.primary])
     output, errors = start_undo(cluster, gtids, f"bench-{time.time()}", rows_per_second=0).communicate()
     assert output, errors
     result = json.loads(output)
     assert (result.pop("verdict"), result.pop("rows")) == ("undone", rows), output
     result["batches"] = len(GtidSet.parse(result.pop("undo_gtids")))
-    return {**result, "server_cpu_seconds": server_cpu(cluster.primary) - cpu}
+    return {**result, "server_cpu_seconds": used([cluster.primary]) - cpu}
 
 
 def delete_and_undo(cluster: Archived, rows: int) -> dict[str, Any]:
     cluster.commit("DROP TABLE IF EXISTS bench.orders", f"CREATE TABLE bench.orders {COLUMNS}")
-    cpu = server_cpu(cluster.primary)
+    cpu = used([cluster.primary])
     seconds = insert(cluster, "orders", range(rows))
-    cpu = server_cpu(cluster.primary) - cpu
+    cpu = used([cluster.primary]) - cpu
     checksum = sql(cluster.primary, "CHECKSUM TABLE bench.orders")
     cluster.catch_up()
     result = undo(cluster, cluster.commit("DELETE FROM bench.orders"), rows)
