@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from backup_server import alone
+from killing import Killed
 from mysql_group import ROOT
 
 from steps.backup.step import back_up
@@ -23,10 +24,6 @@ from steps.mysql.connection import query, quoted
 from steps.s3.bucket import Bucket
 
 READS = re.compile(r"\s*(SELECT|SHOW|USE|(/\*!\d+ )?SET (?!GLOBAL))", re.IGNORECASE)
-
-
-class Killed(BaseException):
-    """Simulates the death of the restore process."""
 
 
 def run(connection: Any, statements: Iterable[str]) -> None:

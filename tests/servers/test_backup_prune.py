@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from backup_server import clear_bucket
+from killing import Killed
 from s3_faults import Proxy, Server, bucket_of
 from waiting import eventually
 
@@ -327,10 +328,6 @@ def test_partly_removed_backup_is_removed_even_if_it_has_a_reader(bucket: Bucket
     finish_removals(bucket, "demo", "tiphys", dry_run=False)
     assert name not in {entry.name for entry in read_catalog(bucket).backups}
     assert bucket.keys(f"backups/{name}/") == {} == bucket.keys("removing/")
-
-
-class Killed(BaseException):
-    """Simulates a kill. It is a BaseException so that the removal code cannot catch it."""
 
 
 def test_rules_come_from_parameters_then_annotation_then_defaults() -> None:

@@ -11,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 from backup_server import lone_server, test_address, versity_bucket
 from binlog_help import Archived, sql
+from killing import Killed
 from mysql_group import ROOT, as_new
 
 from steps.binlogs.archive import Archive, archives_of
@@ -186,10 +187,6 @@ def test_a_reader_survives_pruning_between_its_requests(shop, bucket, monkeypatc
 
     monkeypatch.setattr(bucket, "get", get)
     assert shop.archive.extent().first.number == 1001
-
-
-class Killed(BaseException):
-    pass
 
 
 @pytest.mark.parametrize("dead", [False, True])

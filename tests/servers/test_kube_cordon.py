@@ -8,6 +8,7 @@ from itertools import count
 from typing import Any
 
 import pytest
+from killing import Killed
 
 from steps.errors import Refused
 from steps.kube.client import Kube
@@ -89,10 +90,6 @@ def test_manual_cordon_between_read_and_write_is_detected(kube: Kube, monkeypatc
     monkeypatch.setattr(kube, "get", get)
     assert cordon(kube, NODE, MINE).before is True
     monkeypatch.undo()
-
-
-class Killed(BaseException):
-    """Simulates a kill. It is a BaseException so that the code under test cannot handle it."""
 
 
 def kill_at_write(patch: pytest.MonkeyPatch, write: int, when: str) -> None:

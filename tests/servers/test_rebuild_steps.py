@@ -4,6 +4,7 @@ from contextlib import contextmanager, suppress
 
 import pytest
 from binlog_help import sql
+from killing import Killed
 from mysql_group import FORGET, GROUP, REGISTER, THREE
 from roles_help import may
 from test_diverged_members import catch_up, commit_empty, insert, next_gtid, on_secondary, shop, stopped
@@ -27,10 +28,6 @@ pytestmark = pytest.mark.timeout(900)
 POD, CLAIM, CLAIMS = "demo-2", "datadir-demo-2", "persistentvolumeclaims"
 TARGET = {"namespace": "tiphys", "cluster": "demo", "workflow": "rebuild-1"}
 SOURCE = "bbbbbbbb-bbbb-bbbb-bbbb-bbbbbbbbbbbb"
-
-
-class Killed(BaseException):
-    """Simulates a kill, which ends a step without any cleanup."""
 
 
 @pytest.fixture(scope="module")

@@ -8,9 +8,10 @@ from dataclasses import replace as replace_fields
 
 import pytest
 from binlog_help import sql
+from killing import Killed
 from mysql_group import ROOT
 from recovery_help import empty, recover_into
-from replace_help import Killed, at, definitions, die, leftovers
+from replace_help import at, definitions, die, leftovers
 
 from steps.binlogs.impact.partial import narrowed
 from steps.dumps.catalog import read_catalog

@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from killing import Killed
 from mysql_group import MEMBER, ROOT, Server, free_ports
 from platform_help import own_subnet
 from test_restore_replace import die_at
-from test_restore_server import SUMS, VECTOR, BreakingSource, Killed
+from test_restore_server import SUMS, VECTOR, BreakingSource
 
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import FolderSource

@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from test_restore_replace import die_at
-from test_restore_server import SUMS, VECTOR, Killed, edit
+from test_restore_server import SUMS, VECTOR, edit
 
 from steps.dumps.source import FolderSource
 from steps.mysql.connection import query, session

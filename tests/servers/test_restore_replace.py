@@ -9,9 +9,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from soak import soak_but
-from test_restore_server import SUMS, VECTOR, Killed, flip, with_library, with_manifest
+from test_restore_server import SUMS, VECTOR, flip, with_library, with_manifest
 
 from steps.dumps import restore_state
 from steps.dumps.metadata import read_plan

@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 import zstandard
+from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from waiting import eventually
 
@@ -330,10 +331,6 @@ def test_truncated_mysql_shell_chunk_is_detected(connection: Any, dump: Path) ->
     with pytest.raises(DamagedChunk, match="truncated or replaced"):
         restore(dump)
     assert query(connection, "SELECT COUNT(*) FROM shop.orders") == [(0,)] and phase(connection) == "rows"
-
-
-class Killed(BaseException):
-    """Simulates the death of the process. No product code catches it."""
 
 
 class BreakingSource(FolderSource):

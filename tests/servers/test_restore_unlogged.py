@@ -6,10 +6,11 @@ A member that has missed rows must leave the group.
 import itertools
 
 import pytest
+from killing import Killed
 from mysql_group import MEMBER, ROOT, mysql_group
 from platform_help import own_subnet
 from test_restore_faults import assert_restored
-from test_restore_server import VECTOR, Killed
+from test_restore_server import VECTOR
 from waiting import eventually
 
 from steps.binlogs.replay import executed
