@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 import sys
 
 import pytest
-from apiserver_help import ApiServer
+from apiserver_help import ApiServer, needs_kubectl
 
 from tiphys.local.process.launch import Launch, save_launch
 
-pytestmark = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not on PATH")
+pytestmark = needs_kubectl
 
 OBJECTS = """
 apiVersion: v1

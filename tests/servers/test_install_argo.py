@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from apiserver_help import needs_kubectl
 from test_install_checks import MERGE, deployment, put
 from test_install_local import few_workflows as few_workflows
 from test_install_local import install, run
@@ -153,7 +154,7 @@ def test_instance_id_is_set_on_all_run_sources_and_kept_until_removed(kube, cont
     assert INSTANCE_LABEL not in submitted("reap")["metadata"]["labels"]
 
 
-@pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+@needs_kubectl
 def test_the_documented_kustomization_sets_the_instance_id_everywhere(tmp_path):
     snippet = re.search(r"^    labels:\n(?:     .*\n)+", (ROOT / "docs/install.md").read_text(), re.MULTILINE)[0]
     shutil.copytree(pack.folder(), tmp_path / "manifests")

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
+from apiserver_help import needs_kubectl
 from overlay_help import MANIFESTS, copy_with_few_workflows, named
 
 from tiphys.install import kustomize, pack
-
-needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not on PATH")
 
 
 @pytest.fixture(scope="module")

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import subprocess
 
 import pytest
 import yaml
-from apiserver_help import ApiServer
+from apiserver_help import ApiServer, needs_kubectl
 from overlay_help import MANIFESTS, named
 
 from tiphys.install import applyset, artifacts, kustomize, parts
@@ -18,8 +17,6 @@ from tiphys.install.plan import make_plan
 from tiphys.local.api.client import Kube as LocalKube
 from tiphys.local.platform import manifests
 from tiphys.runs.api import Address, Cluster
-
-needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 
 SETTINGS = yaml.safe_load((MANIFESTS / "base/settings.yaml").read_text())
 RELEASED_SETTINGS = {**SETTINGS, "data": {**SETTINGS["data"], "drills": "on"}}
