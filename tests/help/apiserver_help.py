@@ -183,3 +183,8 @@ def pod(name: str, namespace: str, **spec: Any) -> dict[str, Any]:
 
 def config_map(name: str, namespace: str, **data: str) -> dict[str, Any]:
     return {"metadata": {"name": name, "namespace": namespace}, "data": data}
+
+
+def object_of(kind: str, name: str, version: str = "v1", **fields: Any) -> dict[str, Any]:
+    labels = fields.pop("labels", {})
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": labels}, **fields}

@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from apiserver_help import object_of
 from book_help import make_book
 from mysql_group import ROOT, Server
-from test_mysql_switch_primary import make_pod, object_of
+from test_mysql_switch_primary import make_pod
 
 from steps.errors import Refused, StepError
 from steps.kube.client import Kube

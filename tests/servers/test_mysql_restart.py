@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from apiserver_help import object_of
 from book_help import make_book
 from mysql_group import FORGET, REGISTER, ROOT, Server
 from waiting import eventually
@@ -31,11 +32,6 @@ REGISTER_SECONDS = 2.0
 """Delay between a member's rejoin in a new pod and its registration in the cluster metadata."""
 
 pytestmark = pytest.mark.timeout(900)
-
-
-def object_of(kind: str, name: str, version: str = "v1", **fields: Any) -> dict[str, Any]:
-    labels = fields.pop("labels", {})
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": labels}, **fields}
 
 
 class Kubelet(threading.Thread):

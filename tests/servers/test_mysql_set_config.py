@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from apiserver_help import ApiServer
+from apiserver_help import ApiServer, object_of
 from book_help import make_book
 from mysql_group import ROOT, SETTINGS, Server
-from test_mysql_restart import Kubelet, leave, object_of, primary, started
+from test_mysql_restart import Kubelet, leave, primary, started
 from waiting import eventually
 
 from steps.errors import BadParameters, Refused

@@ -10,7 +10,7 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from apiserver_help import ApiServer
+from apiserver_help import ApiServer, object_of
 from book_help import make_book
 from http_help import Quiet, serving
 from mysql_group import ROOT, THREE, Server
@@ -34,11 +34,6 @@ NET = own_subnet(86)
 ROUTER = f"{NET}.20"
 NO_APP = {"app_url": None, "app_verify_tls": True}
 READY = [{"type": kind, "status": "True"} for kind in ("PodScheduled", "Ready")]
-
-
-def object_of(kind: str, name: str, version: str = "v1", **fields: Any) -> dict[str, Any]:
-    labels = fields.pop("labels", {})
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": labels}, **fields}
 
 
 def make_pod(kube: Kube, name: str, address: str, component: str, container: str, node: str) -> None:

@@ -10,12 +10,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from apiserver_help import object_of
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from mysql_group import ROOT, Server
 from platform_help import own_subnet
 from router_help import router
-from test_mysql_switch_primary import make_pod, object_of
+from test_mysql_switch_primary import make_pod
 
 from steps.errors import BadParameters, Refused
 from steps.kube.client import Kube

@@ -13,7 +13,7 @@ from killing import Killed
 from mysql_group import MEMBER, ROOT, Server, free_ports
 from platform_help import own_subnet
 from test_restore_replace import die_at
-from test_restore_server import SUMS, VECTOR, BreakingSource
+from test_restore_server import SUMS, VECTOR, BreakingSource, sums
 
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import FolderSource
@@ -41,10 +41,6 @@ def connection(server: Server) -> Iterator[Any]:
 def restore(source: FolderSource | None = None, **options: Any) -> RestoreOutputs:
     options = {"name": "vector", "only": [], "parallel": 2, **options}
     return restore_from(source or FolderSource(VECTOR), Target(MEMBER, ROOT), **options)
-
-
-def sums(connection: Any) -> dict[str, int]:
-    return {str(name): value for name, value in query(connection, f"CHECKSUM TABLE {', '.join(SUMS)}")}
 
 
 def phase(connection: Any) -> str:

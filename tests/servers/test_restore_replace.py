@@ -12,7 +12,7 @@ import pytest
 from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from soak import soak_but
-from test_restore_server import SUMS, VECTOR, flip, with_library, with_manifest
+from test_restore_server import SUMS, VECTOR, flip, restore, sums, with_library, with_manifest
 
 from steps.dumps import restore_state
 from steps.dumps.metadata import read_plan
@@ -25,7 +25,6 @@ from steps.restore import load as load_run
 from steps.restore import objects as load_objects
 from steps.restore import rows as load_rows
 from steps.restore.chunk_stream import DamagedChunk
-from steps.restore.load import RestoreOutputs, restore_from
 from steps.restore.rows import Target
 
 CODE, ORDERS, CUSTOMER = ("shop", "code"), ("shop", "orders"), ("shop", "customer")
@@ -47,15 +46,6 @@ def connection(server: Server) -> Iterator[Any]:
 @pytest.fixture
 def dump(tmp_path: Path) -> Path:
     return Path(shutil.copytree(VECTOR, tmp_path / "dump"))
-
-
-def restore(folder: Path = VECTOR, **options: Any) -> RestoreOutputs:
-    options = {"name": "vector", "only": [], "parallel": 2, **options}
-    return restore_from(FolderSource(folder), Target(MEMBER, ROOT), **options)
-
-
-def sums(connection: Any, *tables: str) -> dict[str, int]:
-    return {str(name): value for name, value in query(connection, f"CHECKSUM TABLE {', '.join(tables or SUMS)}")}
 
 
 def names(connection: Any, sql: str) -> set[str]:

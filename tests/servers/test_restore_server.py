@@ -55,13 +55,13 @@ def dump(tmp_path: Path) -> Path:
     return Path(shutil.copytree(VECTOR, tmp_path / "dump"))
 
 
-def restore(folder: Path, **options: Any) -> RestoreOutputs:
+def restore(folder: Path = VECTOR, **options: Any) -> RestoreOutputs:
     options = {"name": "vector", "only": [], "parallel": 2, **options}
     return restore_from(FolderSource(folder), Target(MEMBER, ROOT), **options)
 
 
-def sums(connection: Any) -> dict[str, int]:
-    return {str(name): value for name, value in query(connection, f"CHECKSUM TABLE {', '.join(SUMS)}")}
+def sums(connection: Any, *tables: str) -> dict[str, int]:
+    return {str(name): value for name, value in query(connection, f"CHECKSUM TABLE {', '.join(tables or SUMS)}")}
 
 
 def schemas(connection: Any) -> set[str]:
