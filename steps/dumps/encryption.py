@@ -224,7 +224,7 @@ class Cipher:
             )
         if sealed := document.pop("sealed", None):
             stream = self.open(_FILE, io.BytesIO(base64.b64decode(sealed)))
-            for file, fields in json.loads(_read_to_end(stream)).items():
+            for file, fields in json.loads(read_to_end(stream)).items():
                 document["files"][file] |= fields
         return dumps(document)
 
@@ -344,7 +344,7 @@ def _canonical(document: Mapping[str, Any]) -> bytes:
     return json.dumps(document, sort_keys=True, separators=(",", ":")).encode()
 
 
-def _read_to_end(stream: Readable) -> bytes:
+def read_to_end(stream: Readable) -> bytes:
     parts = []
     while part := stream.read(1 << 20):
         parts.append(part)

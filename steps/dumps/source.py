@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Protocol
 
-from steps.dumps.encryption import Cipher, Keyring
+from steps.dumps.encryption import Cipher, Keyring, read_to_end
 from steps.dumps.layout import loads
 from steps.dumps.manifest import MANIFEST
 from steps.errors import StepError
@@ -48,10 +48,7 @@ def read_all(source: Source, name: str) -> bytes:
 
 def _read_and_close(stream: Stream) -> bytes:
     try:
-        parts = []
-        while part := stream.read(1 << 20):
-            parts.append(part)
-        return b"".join(parts)
+        return read_to_end(stream)
     finally:
         stream.close()
 
