@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from steps.mysql.connection import unquoted
 
+CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
 _SINGLE, _DOUBLE = r"""'[^'\\]*(?:\\.[^'\\]*)*'""", r'''"[^"\\]*(?:\\.[^"\\]*)*"'''
 _DOLLARS = r"(?<![\w$])\$(?P<tag>\w*)\$.*?\$(?P=tag)\$"
 """A dollar-quoted string, ``$$ ... $$`` or ``$TAG$ ... $TAG$``, as used for JavaScript. It has no escapes."""

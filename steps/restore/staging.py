@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
-from steps.dumps.ddl_reader import create_table, statements
+from steps.dumps.ddl_reader import CREATE_SCHEMA, create_table, statements
 from steps.dumps.metadata import RestorePlan, SchemaPlan, TablePlan, ViewPlan
 from steps.dumps.restore_state import Restore
 from steps.mysql.connection import quoted, unquoted
@@ -28,7 +28,6 @@ _QUALIFIED = re.compile(
     rf"(?:\.(?P<name>{_NAME})(?P<rest>\.{_NAME}|(?=\())?)?",
     re.IGNORECASE,
 )
-_CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
 
 
 def qualified(name: Name) -> str:
@@ -111,7 +110,7 @@ def live_name(table: TablePlan) -> Name:
 
 
 def create_schema_statement(schema: SchemaPlan) -> str:
-    return next((each.sql for each in statements(schema.ddl) if _CREATE_SCHEMA.match(each.sql)), "")
+    return next((each.sql for each in statements(schema.ddl) if CREATE_SCHEMA.match(each.sql)), "")
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from itertools import groupby
 from typing import Any
 
 from steps.dumps import ddl_writer
-from steps.dumps.ddl_reader import Statement, statements
+from steps.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
 from steps.dumps.metadata import RestorePlan, SchemaPlan
 from steps.dumps.row_reader import SESSION_SQL
 from steps.mysql.connection import query, quoted, refuses_statement, unquoted
@@ -21,7 +21,6 @@ SHOWN = 100
 _HEADER = ddl_writer.Header("", "")
 _MARKS = re.compile(r"/\*!\d*|\*/|\bIF NOT EXISTS\b")
 _CREATE = re.compile(r"CREATE\b", re.IGNORECASE)
-_CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
 _KEPT_SETTING = re.compile(r"SET (?:sql_mode|time_zone|collation_connection) *= *[^@ ]|ALTER DATABASE ", re.IGNORECASE)
 _OWN_KEY = re.compile(r"^  (?:`my_row_key` |PRIMARY KEY \(`my_row_key`\)).*\n", re.MULTILINE)
 _COUNTER = re.compile(r"^(\).*?) AUTO_INCREMENT=\d+", re.MULTILINE)
@@ -64,7 +63,7 @@ def objects_of(plan: RestorePlan) -> Iterator[tuple[str, str, str, list[Statemen
 
 
 def _objects(schema: SchemaPlan) -> Iterator[tuple[str, str, list[Statement]]]:
-    yield "schema", schema.name, [s for s in statements(schema.ddl) if _CREATE_SCHEMA.match(s.sql)]
+    yield "schema", schema.name, [s for s in statements(schema.ddl) if CREATE_SCHEMA.match(s.sql)]
     for text in (schema.ddl, *(table.triggers for table in schema.tables)):
         programs = (s for s in statements(text) if s.kind)
         for (kind, full), definition in groupby(programs, key=lambda s: (s.kind, s.name)):
@@ -83,7 +82,7 @@ def show_definition(connection: Any, schema: str, kind: str, name: str, *, invis
         match kind:
             case "schema":
                 text = ddl_writer.schema(connection, _HEADER, schema)
-                return [s for s in statements(text) if _CREATE_SCHEMA.match(s.sql)]
+                return [s for s in statements(text) if CREATE_SCHEMA.match(s.sql)]
             case "table":
                 # Hide an invisible primary key that the restore added, because it is not in the backup.
                 setting = f"show_gipk_in_create_table_and_information_schema = {int(invisible_key)}"
