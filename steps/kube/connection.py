@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urlencode
 
-from steps.kube.loopback import is_loopback
+from steps.loopback import is_loopback
 
 CONNECTIONS = 32
 """Size of the connection pool, which is shared by all threads that use a client."""

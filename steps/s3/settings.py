@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import atexit
 import configparser
-import ipaddress
 import os
 import re
 import tempfile
@@ -23,6 +22,7 @@ from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from steps.errors import BadParameters
+from steps.loopback import is_loopback
 from steps.s3.prefix import parse_prefix
 
 SECRET, CONFIG_MAP = "tiphys-s3", "tiphys-settings"
@@ -162,7 +162,7 @@ class Settings:
             read_timeout=self.timeout,
             max_pool_connections=connections,
             # Bypass proxies for loopback addresses.
-            proxies={} if _is_loopback(self.endpoint or "") else None,
+            proxies={} if is_loopback(self.endpoint or "") else None,
             # Some S3 servers do not support boto3's checksum encoding, so we send a plain header instead.
             request_checksum_calculation="when_required",
             response_checksum_validation="when_required",
@@ -213,14 +213,6 @@ def _model_loader() -> Any:
     from botocore.loaders import create_loader
 
     return create_loader(os.environ.get("AWS_DATA_PATH"))
-
-
-def _is_loopback(url: str) -> bool:
-    host = urlsplit(url).hostname or ""
-    try:
-        return host == "localhost" or ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False
 
 
 def _invalid_setting(name: str, given: Mapping[str, str], expected: str) -> BadParameters:

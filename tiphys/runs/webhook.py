@@ -9,7 +9,7 @@ import urllib.request
 from contextlib import suppress
 from dataclasses import dataclass
 
-from steps.kube.loopback import is_loopback
+from steps.loopback import is_loopback
 from steps.polling import poll
 from tiphys.install.shared_bus import SENSOR_ROLE, shared_name
 from tiphys.runs.api import Cluster
