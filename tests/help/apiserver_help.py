@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import shutil
 import signal
 import ssl
 import subprocess
@@ -29,6 +30,8 @@ from tiphys.local.apiserver.__main__ import serve
 from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.process.service import JsonLines
 from tiphys.local.process.settings import Settings
+
+needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not on PATH")
 
 LOGGERS = ("tiphys.local.apiserver", "aiohttp", "asyncio")
 """The loggers whose records are written to the server's log."""
@@ -180,3 +183,8 @@ def pod(name: str, namespace: str, **spec: Any) -> dict[str, Any]:
 
 def config_map(name: str, namespace: str, **data: str) -> dict[str, Any]:
     return {"metadata": {"name": name, "namespace": namespace}, "data": data}
+
+
+def object_of(kind: str, name: str, version: str = "v1", **fields: Any) -> dict[str, Any]:
+    labels = fields.pop("labels", {})
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": labels}, **fields}

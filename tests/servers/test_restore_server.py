@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 import zstandard
+from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from waiting import eventually
 
@@ -54,13 +55,13 @@ def dump(tmp_path: Path) -> Path:
     return Path(shutil.copytree(VECTOR, tmp_path / "dump"))
 
 
-def restore(folder: Path, **options: Any) -> RestoreOutputs:
+def restore(folder: Path = VECTOR, **options: Any) -> RestoreOutputs:
     options = {"name": "vector", "only": [], "parallel": 2, **options}
     return restore_from(FolderSource(folder), Target(MEMBER, ROOT), **options)
 
 
-def sums(connection: Any) -> dict[str, int]:
-    return {str(name): value for name, value in query(connection, f"CHECKSUM TABLE {', '.join(SUMS)}")}
+def sums(connection: Any, *tables: str) -> dict[str, int]:
+    return {str(name): value for name, value in query(connection, f"CHECKSUM TABLE {', '.join(tables or SUMS)}")}
 
 
 def schemas(connection: Any) -> set[str]:
@@ -330,10 +331,6 @@ def test_truncated_mysql_shell_chunk_is_detected(connection: Any, dump: Path) ->
     with pytest.raises(DamagedChunk, match="truncated or replaced"):
         restore(dump)
     assert query(connection, "SELECT COUNT(*) FROM shop.orders") == [(0,)] and phase(connection) == "rows"
-
-
-class Killed(BaseException):
-    """Simulates the death of the process. No product code catches it."""
 
 
 class BreakingSource(FolderSource):
