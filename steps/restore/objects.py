@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from steps.dumps.ddl_reader import Statement, statements
+from steps.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
 from steps.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
 from steps.errors import StepError, Temporary
 from steps.log import Progress, log
@@ -25,7 +25,6 @@ Strict mode affects which columns of a view are nullable. MySQL does not record 
 the default, strict mode, is assumed.
 """
 
-_CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
 _NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
 _SYSTEM_ACCOUNTS = ("mysql.", "mysql_innodb_cluster_", "mysql_router")
 """Prefixes of the internal accounts of MySQL, the operator and Router. They are useless in another cluster."""
@@ -45,7 +44,7 @@ def create_tables(
     run_statements(connection, "@.sql", statements(plan.before))
     bar = Progress("tables", len(plan.tables), "tables")
     for schema in plan.schemas:
-        run_statements(connection, schema.name, (s for s in statements(schema.ddl) if _CREATE_SCHEMA.match(s.sql)))
+        run_statements(connection, schema.name, (s for s in statements(schema.ddl) if CREATE_SCHEMA.match(s.sql)))
         query(connection, f"USE {quoted(schema.name)}")
         for table in schema.tables:
             own_key = invisible_key and needs_own_key(table)

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from steps.binlogs.documents import iso
 from steps.report.page import Tile, render
-from steps.undo_transaction.result import Result, Verdict, counted
+from steps.report.text import counted
+from steps.undo_transaction.result import Result, Verdict
 
 _STYLES = {
     Verdict.PLANNED: ("accent", "i"),

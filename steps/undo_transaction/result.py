@@ -7,6 +7,7 @@ from datetime import datetime
 from enum import StrEnum
 
 from steps.mysql.gtid import GtidSet
+from steps.report.text import counted
 
 SUMMARY_TABLES = 10
 Values = dict[str, str | None]
@@ -120,7 +121,3 @@ class Result:
         if self.undone_earlier:
             lines.append(f"Earlier runs restored {counted(self.undone_earlier, 'row')}.")
         return lines
-
-
-def counted(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -15,13 +15,14 @@ from steps.errors import Refused, StepError, Temporary
 from steps.log import Progress, log
 from steps.mysql.connection import SERVER_PORT, session
 from steps.mysql.gtid import GtidSet
+from steps.report.text import counted
 from steps.undo_transaction import samples
 from steps.undo_transaction.batches import Applier, Stopped, logged_bytes
 from steps.undo_transaction.checks import Checks, Related
 from steps.undo_transaction.images import EventWriter
 from steps.undo_transaction.ordering import order
 from steps.undo_transaction.request import CONFLICTS_FILE, Cluster, Request
-from steps.undo_transaction.result import Result, Verdict, counted
+from steps.undo_transaction.result import Result, Verdict
 from steps.undo_transaction.scan import Scan, cannot_undo
 from steps.undo_transaction.server import INTERRUPTED, WRITER_LOCK, Server, is_permanent, remove_leftovers
 from steps.undo_transaction.source import Log, find_extent

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from steps.mysql.option_file import loose_settings, settings_of
+from steps.report.text import join_names
 from steps.upgrade_cluster.version_path import Version
 
 REMOVED: dict[tuple[int, int], tuple[str, ...]] = {
@@ -211,7 +212,7 @@ def _accounts(inventory: Inventory, current: Version, target: Version) -> list[F
     removed = removed_between(PLUGINS, current, target)
     findings = []
     for plugin, accounts in sorted(inventory.accounts.items()):
-        names = ", ".join(accounts[:5]) + (f" and {len(accounts) - 5} more" if len(accounts) > 5 else "")
+        names = join_names(accounts, 5)
         if plugin in removed:
             means = (
                 f"the plugin was removed in {removed[plugin]}, so they cannot log in; "
@@ -257,7 +258,7 @@ def _code(inventory: Inventory, current: Version, target: Version) -> list[Findi
             obj for obj, text in inventory.code.items() if re.search(rf"\b{name}`?\s*\(", text, re.IGNORECASE)
         )
         if callers:
-            names = ", ".join(callers[:5]) + (f" and {len(callers) - 5} more" if len(callers) > 5 else "")
+            names = join_names(callers, 5)
             means = f"the function was removed in {series}; use SHA2() instead"
             findings.append(Finding("function", f"{name.upper()}() is called by {names}", means))
     return findings

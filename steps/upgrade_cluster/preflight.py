@@ -14,6 +14,7 @@ from steps.mysql.election import election_weights
 from steps.mysql.restart import reasons_not_to_restart
 from steps.mysql.restart_plan import SERVER_CONTAINER, restart_order, too_few_servers
 from steps.mysql.waiting import ClusterSnapshot, read_settled_cluster
+from steps.options import accepted_findings
 from steps.parameters.spelling import duration_seconds
 from steps.restore.physical.requirements import version_problems
 from steps.upgrade_cluster import operator_version
@@ -63,9 +64,7 @@ def parse_request(
     target = parse(version)
     if target is None or str(target) != version:
         raise BadParameters(f"version: {version!r} is not a version. Use three numbers, such as 9.7.4.")
-    names = tuple(name for name in (accept or "").split(",") if name)
-    if unknown := [name for name in names if name not in ACCEPTABLE]:
-        raise BadParameters(f"accept: {', '.join(unknown)} cannot be accepted. Valid values: {', '.join(ACCEPTABLE)}")
+    names = tuple(accepted_findings(accept, ACCEPTABLE))
     return UpgradeRequest(
         version=target,
         backup_max_age=parse_age(backup_max_age),

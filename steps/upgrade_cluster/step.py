@@ -23,7 +23,7 @@ from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.innodbcluster import VERSION, release_of
 from steps.mysql.restart_plan import SERVER_CONTAINER, Method, RestartOptions, server_instance
 from steps.mysql.waiting import ClusterSnapshot, read_cluster
-from steps.options import allow_restart_outage
+from steps.options import allow_restart_outage, finding_names
 from steps.options import dry_run as dry_run_option
 from steps.options import workflow as workflow_option
 from steps.parameters import Text
@@ -44,15 +44,7 @@ if TYPE_CHECKING:
     from steps.dumps.catalog import Catalog
 
 AGE = Text("an age such as 24h", "0-9smhd", 12, first="0-9", last="0-9smhd", form="duration")
-ACCEPT = Text(
-    "a comma-separated list of finding names",
-    "a-z,-",
-    120,
-    first="a-z",
-    last="a-z",
-    form="choices",
-    example=",".join(list(ACCEPTABLE)[:2]),
-)
+ACCEPT = finding_names(example=",".join(list(ACCEPTABLE)[:2]))
 FAILED = "failed"
 """Key under which the cluster lock stores the upgrade error after a rollback has started."""
 
