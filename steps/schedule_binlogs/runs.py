@@ -17,6 +17,7 @@ from steps.kube.errors import NotFound
 from steps.kube.pods import name_of
 from steps.kube.workflows import instance_labels
 from steps.log import log
+from steps.mysql.source_spec import lookup
 from steps.schedules.start_for_clusters import (
     ARCHIVE,
     BACKUP,
@@ -69,6 +70,12 @@ class ClusterRuns:
         No archiver may start until then, because it would mistake the backup's GTIDs for a gap in the archive.
         """
         return any(_arguments(run).get("create") == "true" for run in self._running("restore"))
+
+    @property
+    def being_created(self) -> bool:
+        """Whether the operator has yet to create the group. An archiver would fail, because root cannot log in yet."""
+        status = self.cluster.get("status") or {}
+        return not status.get("createTime") and lookup(status, "cluster", "status") in ("PENDING", "INITIALIZING")
 
     def ensure_archiver(self, template: Object) -> None:
         """Start an archiver unless one is running with the template's image and the cluster annotation's parameters.

@@ -67,8 +67,9 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
     clusters, statuses = list[ClusterRuns](), list[BinlogStatus]()
     for resource in resources:
         runs = ClusterRuns(kube, resource, live, now)
-        if runs.being_restored:
-            log("cluster-skipped", cluster=runs.name, why="a restore is creating it")
+        if runs.being_restored or runs.being_created:
+            creator = "a restore" if runs.being_restored else "the operator"
+            log("cluster-skipped", cluster=runs.name, why=f"{creator} is creating it")
             continue
         clusters.append(runs)
         with _collecting(problems, runs.name):

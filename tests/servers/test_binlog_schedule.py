@@ -130,6 +130,17 @@ def test_archiver_waits_for_the_restore_that_creates_the_cluster(schedule):
     assert schedule.tick()
 
 
+@pytest.mark.parametrize("status", ["PENDING", "INITIALIZING"])
+def test_archiver_waits_until_the_operator_has_created_the_group(schedule, status):
+    def report(**fields):
+        schedule.kube.patch("innodbclusters", schedule.name, {"status": fields}, subresource="status")
+
+    report(cluster={"status": status})
+    assert schedule.tick() == [] and schedule.outputs.stale == 0
+    report(createTime="2026-01-01T00:00:00Z")
+    assert schedule.tick()
+
+
 def test_failing_backups_are_retried_with_backoff(schedule):
     schedule.begin_history(id="namesake", created=schedule.now - timedelta(days=1))
     assert len(schedule.tick()) == 1, "only the archiver starts, because that history belongs to an earlier cluster"
