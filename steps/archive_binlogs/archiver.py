@@ -124,7 +124,8 @@ class Archiver:
             log("archiving-interrupted", source=self._source, reason=problem)
         self._logged_problems.append(problem)
         self._problem, self._uploads_checked = problem, False
-        with suppress(StepError):  # If the status cannot be saved to S3, readers still notice that it is out of date.
+        # Ignore a failure to save the status. Readers detect an outdated status by its age.
+        with suppress(StepError):
             self._save_status()
 
     def _resume(self, stream: BinlogStream) -> None:
@@ -162,7 +163,7 @@ class Archiver:
             piece = Piece(
                 number=self._last.number + 1,
                 known=self._last.known | lost,
-                # The lost transactions cannot have been committed before this time.
+                # Use the earliest time at which the lost transactions can have been committed.
                 newest=gap.after + timedelta.resolution,
                 gaps=(*self._last.gaps, gap),
             )
@@ -219,14 +220,16 @@ class Archiver:
             self._timeouts += isinstance(error, SourceSilent)
             raise
         finally:
-            self._flush()  # Store the buffered transactions even after an error, because this may be their only copy.
+            # Store the buffered transactions even after an error, because the buffer may hold their only copy.
+            self._flush()
 
     def _should_switch(self, pod: str) -> bool:
         """Return whether to switch members. A switch is costly because the new member must search its log files."""
         best = self._best_member()
         followed = next((member for member in self._monitor.online if member.pod == pod), None)
         if best is None:
-            return False  # Keep the current stream, which can still work while the servers reject new connections.
+            # Keep the current stream, because it may still work even though the servers reject new connections.
+            return False
         if followed is None:
             return True
         return best.pod != pod and (followed.primary or pod in self._monitor.lagging)
@@ -269,7 +272,7 @@ class Archiver:
                 self._abort_lost_uploads()
 
     def _abort_lost_uploads(self) -> None:
-        """Abort leftover multipart uploads for binlog pieces that have since been stored."""
+        """Abort the multipart uploads that were left unfinished for binlog pieces that are already in the archive."""
         self._uploads_checked = True
         bucket, prefix = self._archive.bucket, f"{self._archive.prefix}files/"
         try:

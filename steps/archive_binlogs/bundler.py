@@ -19,7 +19,7 @@ BUNDLES_PER_ROUND = 10
 
 
 class Bundler:
-    """Writes a binlog history's missing bundles, newest first, because most recoveries need the newest pieces."""
+    """Writes the missing bundles of a binlog history. It starts with the newest, which most recoveries need."""
 
     def __init__(self, archive: Archive) -> None:
         self.archive = archive
@@ -64,5 +64,5 @@ def bundling(bucket: Bucket, namespace: str, cluster: str) -> Iterator[None]:
         yield
     finally:
         ended.set()
-        # The thread need not finish, because each bundle is written atomically in a single request.
+        # There is no need to wait for the thread, because each bundle is written atomically in a single request.
         thread.join(timeout=5)

@@ -18,10 +18,11 @@ from steps.mysql.gtid import Gtid, GtidSet
 
 
 def comparable_time(transaction: Transaction) -> datetime | None:
-    """Return a transaction's original commit time, or None if it can differ between members.
+    """Return a transaction's original commit time, or None if that time can differ between members.
 
-    Before MySQL 8.3, each member logs a view change independently. Transactions from MySQL 5.7 have no original commit
-    time. This function consumes the transaction's first events.
+    The time can differ for a view change, which each member logs independently before MySQL 8.3. It can also differ for
+    a transaction from MySQL 5.7, which has no original commit time. This function consumes the transaction's first
+    events.
     """
     if lacks_original_time(next(transaction.events)):
         return None

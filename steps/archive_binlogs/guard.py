@@ -28,7 +28,7 @@ class MemberUnchecked(Temporary):
 class ForkGuard:
     """Checks that the group has not diverged from the archive, before the archiver connects to a member.
 
-    GTIDs can be reused only after a membership change, so a result stays valid until the group view changes.
+    A group can reuse GTIDs only after a membership change, so the check is repeated only if the group view changes.
 
     Attributes:
         view: The `group_view` at the last successful check.
@@ -83,9 +83,10 @@ class ForkGuard:
         return current, None if current.primary else primary
 
     def _mark_foreign_backups(self, primary: MemberLog, last: Piece) -> None:
-        """Add backups to `foreign_backups` if they contain transactions that the group lost before archiving them.
+        """Mark the backups that contain transactions that the group lost before they were archived.
 
         The group will reuse the GTIDs of the lost transactions, so the archive must never be replayed on such a backup.
+        The backups are listed in `History.foreign_backups`.
         """
         bucket = self._archive.bucket
         history = read_archive(bucket, self._archive.prefix).history

@@ -46,8 +46,9 @@ def open_history(
 ) -> Archive:
     """Return the archive of a cluster's current binlog history.
 
-    A new history is started if the cluster has none, or if a fork has ended the last one. It begins at the newest
-    backup that the members' binary logs still cover, or at the current time if there is no such backup.
+    A new history is started if the cluster has none, or if the cluster has diverged from the last one (a fork). The new
+    history begins at the newest backup that the members' binary logs still cover. If there is no such backup, it begins
+    at the current time.
 
     Args:
         history: The result of `history_of`.
@@ -78,8 +79,8 @@ def open_history(
     known, newest = (gtids_of(start), start.begin) if start else (member.executed, member.time)
     if history.begun_by:
         history = replace(history, created=max(history.created, newest.replace(microsecond=0)))
-    # A skipped backup with the GTID set `known` may contain different transactions, so compare it with the primary.
-    # Backups that are ahead of the archive are compared later, by the archiver.
+    # A newer backup with the same GTID set may still contain different transactions, so compare it with the primary.
+    # Backups with transactions that are not yet archived are compared later, by the archiver.
     passed = [backup for backup in takewhile(lambda backup: backup is not start, own) if gtids_of(backup) == known]
     if credentials and member.primary:
         foreign = (backup.name for backup in passed if compare_backup(member, credentials, backup).difference)
@@ -108,10 +109,10 @@ def end_history(archive: Archive, reason: str, logs: Sequence[MemberLog], creden
 
 
 def _times_after_fork(extent: Extent, logs: Sequence[MemberLog], credentials: Credentials) -> Iterator[datetime]:
-    """Yield upper bounds for the time of a fork that the archiver's status does not reflect.
+    """Yield upper bounds for the time at which the cluster diverged from its archive, based on the backups.
 
-    Older archivers did not detect forks and kept updating the status. If that status were trusted, backups taken after
-    the fork would look valid.
+    Older versions of the archiver did not detect divergence, and kept reporting the archive as up to date. Trusting
+    that status would make backups taken after the divergence look valid.
     """
     last, history = extent.last, extent.archive.history
     primary = next((member for member in logs if member.primary), None)
@@ -123,7 +124,7 @@ def _times_after_fork(extent: Extent, logs: Sequence[MemberLog], credentials: Cr
 
 
 def _is_same_lineage(archive: Archive, history: History) -> bool:
-    """Return whether an archive holds a cluster's first binlog history or a successor of that history."""
+    """Return whether an archive belongs to `history`, or to a later binlog history of the same cluster and group."""
     other = archive.history
     return other.id == history.id or (other.group, other.cluster_created) == (history.group, history.created)
 
@@ -151,7 +152,11 @@ def _successor(ended: History, fork: Fork, administrator: str) -> History:
 def _can_continue(
     backup: Backup, history: History, member: MemberLog, logs: Sequence[MemberLog], credentials: Credentials | None
 ) -> bool:
-    """Return whether the members' binary logs go back as far as a backup. After a fork, also check commit times."""
+    """Return whether the archive can start at a backup.
+
+    The members' binary logs must go back as far as the backup. If `credentials` are given, the commit times must also
+    show that the group has not reused the backup's GTIDs. After a fork, this second check is mandatory.
+    """
     in_backup = gtids_of(backup)
     if not any(in_backup.contains(server.purged) for server in logs):
         return False
@@ -164,7 +169,10 @@ def _can_continue(
 
 
 def _parent(bucket: Bucket, history: History, member: MemberLog, origin: Backup | None) -> str:
-    """Return the newest binlog history that a member's data came from, based on its GTIDs or restored backup."""
+    """Return the name of the newest binlog history from which a member inherited data, or an empty string.
+
+    A history qualifies if its group UUID appears in the GTIDs of the member or of the restored backup `origin`.
+    """
     inherited = f"{member.executed},{origin.gtid_executed if origin else ''}"
     names = {(history.namespace, cluster) for cluster in bucket.folders(f"{FOLDER}/{history.namespace}/")}
     names |= {(origin.namespace, origin.cluster)} if origin else set()

@@ -28,7 +28,10 @@ CONFIRM_SECONDS = 2.0
 The wait is needed because a secondary can commit a transaction slightly before the primary does.
 """
 CLOCK_SKEW = timedelta(seconds=1)
-"""Tolerated difference between the servers' clocks. It is less than the time that a group needs to restart."""
+"""Tolerated difference between the servers' clocks.
+
+A group takes longer than this to restart, so the tolerance cannot hide GTIDs that are reused after a restart.
+"""
 
 
 class HistoryForked(StepError):
@@ -126,7 +129,10 @@ def snapshot_deadline(backup: Backup) -> datetime:
 
 
 def _different_commit(member: MemberLog, credentials: Credentials, last: Piece) -> str:
-    """Compare a member's commit times with the last binlog piece's manifest. No file or encryption key is needed."""
+    """Describe how a member's commit times differ from those in the archive, or return an empty string.
+
+    Only the last manifest is used, so no binlog file or encryption key is needed.
+    """
     times = read_commits(member, credentials, last.gtids).values()
     if times and last.first_commit and last.last_commit:
         first, latest = min(times), max(times)
@@ -141,7 +147,7 @@ def _different_commit(member: MemberLog, credentials: Credentials, last: Piece) 
     if last.last_commit and not last.file and member.executed.contains(last.known):
         return "" if committed == last.last_commit else _describe(member, last.known, committed, last.last_commit)
     newest = max([last.newest, last.last_commit or last.newest, *(gap.found for gap in last.gaps)])
-    # Allow one extra second, because the first piece may have a backup's timestamp, which is in whole seconds.
+    # Allow one extra second, because the first manifest may take its time from a backup, which records whole seconds.
     tolerance = timedelta(seconds=1) + CLOCK_SKEW
     return _describe(member, last.known, committed, newest) if committed > newest + tolerance else ""
 

@@ -113,7 +113,10 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
 
 
 def group_view(logs: Sequence[MemberLog]) -> str:
-    """Return a string that changes with the group's membership and primary. It is empty if there is no primary."""
+    """Return a string that changes whenever the group's membership or primary changes.
+
+    The string is empty if there is no primary.
+    """
     return " ".join(sorted(f"{log.pod}@{log.view}" for log in logs if log.primary))
 
 

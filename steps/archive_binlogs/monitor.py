@@ -69,9 +69,10 @@ class Monitor:
             self.refresh()
 
     def covered(self, known: GtidSet, view: str | None = None) -> list[datetime]:
-        """Return the times of the recent checkpoints at which the group had committed only transactions in `known`.
+        """Return the times of the recent checkpoints that `known` covers.
 
-        If `view` is given, checkpoints from other group views are ignored, because their GTIDs may have been reused.
+        A checkpoint is covered if `known` contains every transaction that the group had committed by then. If `view` is
+        given, checkpoints from other group views are ignored, because their GTIDs may have been reused.
         """
         checkpoints = [checkpoint for seen, checkpoint in self._checkpoints.copy() if view in (None, seen)]
         return [time for time, executed in checkpoints if known.contains(executed)]

@@ -72,7 +72,8 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
                     log("archiving-interrupted", reason=problem)
             if not watch.reason_to_end():
                 time.sleep(SETUP_RETRY_SECONDS)
-    # After SIGTERM, fail so that Argo retries at once. The next scheduled run could be up to a minute away.
+    # After SIGTERM, fail so that Argo restarts the archiver at once.
+    # Otherwise archiving would pause for up to a minute, until the next scheduled run.
     if terminated():
         raise Temporary(
             f"The archiver was stopped after {transactions} transactions. The next archiver will resume from there."
@@ -98,7 +99,7 @@ class _ClusterWatch:
             elif not may_be_on(self._kube, current, BINLOGS_LABEL):
                 self._reason = f"{name} has opted out"
             else:
-                # Include pods that are being replaced. Their volumes may have transactions that other members purged.
+                # Include pods that are being replaced, because they may have transactions that other members purged.
                 expected = (f"{name}-{number}" for number in range(current["spec"].get("instances", 1)))
                 self._addresses = dict.fromkeys(expected, "") | addresses
         return self._addresses

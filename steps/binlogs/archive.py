@@ -31,9 +31,9 @@ from steps.s3.retry import ObjectArchived
 
 HISTORY, STATUS, START = "history.json", "status.json", "start.json"
 CONTINUED = f"{HISTORY}.continued"
-"""Name of the marker object for a binlog history that was started outside the bucket's key prefix.
+"""Name of the object that marks a binlog history as started outside the bucket's key prefix and continued under it.
 
-The name begins with `HISTORY`, so that a single listing finds both objects.
+The name begins with `history.json`, so a single S3 listing finds both that file and the marker.
 """
 _PIECES_PER_FOLDER = 1000
 _RECENT_PIECES = 100
@@ -83,22 +83,25 @@ class Archive:
         self.bucket.put(self.prefix + STATUS, encode(status.document()))
 
     def save_start(self, number: int, deleted_before: int = 0) -> None:
-        """Make readers ignore the binlog pieces before `number`, so that those pieces can be deleted in any order."""
+        """Record `number` as the first retained binlog piece.
+
+        Readers then ignore all earlier pieces, which can therefore be deleted in any order.
+        """
         content = encode({"piece": number, "deletedBefore": deleted_before})
         self.bucket.holder(self.prefix + HISTORY).put(self.prefix + START, content)
 
     def continue_under_prefix(self) -> None:
-        """Prepare a binlog history that is stored outside the bucket's key prefix to continue under that prefix.
+        """Prepare to continue a binlog history under the bucket's key prefix, if it is currently stored outside it.
 
-        The last piece and `history.json` are copied to the prefix. If the older pieces later become inaccessible, the
-        objects under the prefix still form a valid history.
+        The last piece and `history.json` are copied under the prefix. If the older pieces later become inaccessible,
+        the objects under the prefix still form a valid history.
         """
         bucket = self.bucket
         if bucket.unprefixed is None or self.prefix + HISTORY in bucket.own.keys(self.prefix + HISTORY):
             return
         last = self.extent().last
         if last.file:
-            # A failed copy must not stop the archiving of later transactions.
+            # Ignore a missing or inaccessible file, because it must not stop the archiving of later transactions.
             with suppress(ObjectNotFound, ObjectArchived):
                 _copy_to_prefix(bucket, last.file)
         _copy_to_prefix(bucket, self.manifest_key(last.number))
@@ -129,7 +132,7 @@ class Archive:
 
         Unreadable manifests at the start are skipped, so that they affect only the backups that need them.
         """
-        # Read the status before the pieces, so that it never reports more than the pieces contain.
+        # Read the status first. If it were read after the pieces, it could cover newer pieces than those found here.
         status = self.status()
         while True:
             start = self.start().piece
@@ -137,7 +140,8 @@ class Archive:
                 last = self.piece(self.last_number(max(start, status.piece if status else 0)))
                 first, damage = self.first_readable(start, last.number)
             except DamagedArchive as error:
-                # If pruning has moved the start in the meantime, the archive is not damaged, and the loop retries.
+                # A concurrent prune run may have deleted the manifest.
+                # If pruning has moved the start of the archive, retry instead of failing.
                 if self.start().piece == start:
                     raise DamagedArchive(
                         f"{error} To start a new archive, move {self.prefix} to another location."
@@ -147,7 +151,10 @@ class Archive:
                     return Extent(self, first, last, status, damage)
 
     def start(self) -> Start:
-        """Return the position up to which pieces are pruned. If `start.json` is missing or damaged, assume none are."""
+        """Return the position up to which the archive has been pruned.
+
+        If `start.json` is missing or damaged, assume that nothing has been pruned.
+        """
         with suppress(ObjectNotFound, DamagedArchive):
             return _read(
                 self.bucket,
@@ -165,9 +172,10 @@ class Archive:
     def last_number(self, at_least: int) -> int:
         """Return the number of the newest binlog piece. `at_least` is the number of a piece that is known to exist."""
         prefix = f"{self.prefix}pieces/"
-        # Once a binlog history has moved under the bucket's prefix, ignore new pieces written outside that prefix.
+        # After a binlog history has moved under the bucket's key prefix, pieces written outside it must be ignored.
+        # List only the part of the bucket that has history.json.
         layer = self.bucket.holder(self.prefix + HISTORY)
-        # Start listing at piece `at_least`, because delete markers from pruning slow down a versioned bucket.
+        # Start listing at piece `at_least`. In a versioned bucket, listing the delete markers of pruned pieces is slow.
         page = list_page(layer, prefix, self.manifest_key(at_least), _RECENT_PIECES)
         if len(page) == _RECENT_PIECES:
             return max([at_least, *self._numbers_in(layer, sorted(layer.folders(prefix), reverse=True))])
@@ -197,7 +205,7 @@ class Archive:
             return self.piece(gallop(range(stored, last), is_readable)), str(error)
 
     def _numbers_in(self, layer: Bucket, folders: list[str]) -> list[int]:
-        """Return the binlog piece numbers in the first folder that contains pieces."""
+        """Return the binlog piece numbers from the first non-empty folder in `folders`."""
         listings = (layer.keys(f"{self.prefix}pieces/{folder}/") for folder in folders)
         return next(filter(None, ([piece_number(key) for key in keys if is_piece_key(key)] for keys in listings)), [])
 
@@ -223,9 +231,10 @@ class Extent:
         return max(self.last.newest, self.status.complete_until) if self.status else self.last.newest
 
     def find(self, reached: Callable[[Piece], bool]) -> int:
-        """Return the number of the first binlog piece for which `reached` is true, or else the last number plus 1.
+        """Binary search for the first binlog piece for which `reached` is true, and return its number.
 
-        A damaged manifest is treated like its predecessor, so that it affects only callers that need that piece.
+        If there is no such piece, return the last piece's number plus 1. In place of a damaged manifest, the search
+        tests the nearest readable one before it, so the damage affects only callers that need the damaged piece.
         """
 
         def probe(number: int) -> bool:

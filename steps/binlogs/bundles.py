@@ -1,8 +1,8 @@
-"""Bundles, which copy the manifests and small files of 100 consecutive binlog pieces into one object.
+"""Reads and writes bundles. A bundle is one object with copies of the manifests and small files of 100 binlog pieces.
 
-A bundle saves requests and is never the only copy. Readers fall back to the pieces if a bundle is missing, damaged or
-incomplete. Manifests and files are copied byte for byte, so writing a bundle needs no encryption key, and readers
-verify its content in the same way as the originals.
+Bundles only reduce the number of S3 requests. Readers fall back to the original objects if a bundle is missing, damaged
+or incomplete. Manifests and files are copied byte for byte, so writing a bundle needs no encryption key, and readers
+verify the copies in the same way as the originals.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from steps.s3.retry import ObjectNotFound, ObjectUnreadable
 BUNDLES = "bundles"
 BUNDLE_PIECES = 100
 BUNDLED_BYTES = 16 << 10
-"""Maximum size of a file that is copied into a bundle.
+"""Maximum size of a binlog file that is copied into a bundle (one object that combines many small files).
 
-Bundling larger files would gain little, because applying them takes longer than downloading them.
+Bundling larger files would gain little, because their replay takes longer than their download.
 """
 _WRITER_THREADS = 4
 _BUNDLE_KEY = re.compile(r".*/\d{7}/\d00\.json\.zst")
@@ -58,7 +58,10 @@ def is_bundle_key(key: str) -> bool:
 
 
 def write_bundle(archive: Archive, start: int, first: int = 0) -> None:
-    """Write a bundle whose last binlog piece exists. Damaged pieces and pieces before `first` are omitted."""
+    """Write the bundle that begins at binlog piece `start`. All of its pieces must already have been archived.
+
+    Damaged pieces and pieces before `first` are omitted.
+    """
 
     def entry(number: int) -> Document:
         found: Document = {}

@@ -1,4 +1,4 @@
-"""Detects divergence between the ONLINE members of a group. The same GTID can hide different transactions."""
+"""Detects divergence between the ONLINE members of a group. Equal GTIDs do not guarantee equal transactions."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ class MemberComparison:
     Attributes:
         compared: Pods whose transactions were compared with those of another member.
         transactions: Number of GTIDs that were compared.
-        differences: One clause for each difference.
-        skipped: One clause for each member that was not compared, with the reason.
-        evidence_tables: Ledger tables that were kept because the members disagreed about a run's rows.
+        differences: A description of each difference.
+        skipped: For each member that was not compared, a message with the reason.
+        evidence_tables: Tables of test rows that a drill kept because the rows differed between members.
     """
 
     compared: Sequence[str] = ()
@@ -143,9 +143,10 @@ def _transaction_differences(shared: Mapping[Gtid, Mapping[str, Commit]]) -> lis
 
 
 def _row_differences(evidence: Mapping[str, Evidence]) -> list[str]:
-    """Compare each drill run's test rows across members, and describe the differences.
+    """Compare the test rows of each drill run across members, and describe the differences.
 
-    Only members that have the run's marker row are compared. That row is written last, so they have all other rows.
+    A member is compared only if it has the run's marker row. The marker is written last, so such a member must also
+    have the run's other rows.
     """
     differences = []
     for table, run in sorted({key for kept in evidence.values() for key in kept}):

@@ -155,9 +155,10 @@ class Gap:
 
 @dataclass(frozen=True, kw_only=True)
 class Piece:
-    """The manifest of one binlog piece. Its cumulative fields allow a binary search of the binlog history.
+    """The manifest of one binlog piece, which is a numbered segment of the archive.
 
-    The first piece of a history and pieces that record a gap have no file.
+    `known`, `newest` and `gaps` are cumulative, so the manifests can be binary searched. A piece has no file if it is
+    the first of its binlog history or if it records a gap.
 
     Attributes:
         known: All transactions up to the end of this piece, whether archived, lost in a gap or older than the history.
@@ -165,8 +166,8 @@ class Piece:
         gaps: All gaps up to the end of this piece.
         gtids: The transactions in the file.
         first_commit: The earliest commit time in the file.
-        last_commit: The latest commit time in the file. In the first piece of a history, the commit time of the
-            group's highest GTID in `known`, if it was readable.
+        last_commit: The latest commit time in the file. The first piece of a history has no file, so it stores the
+            commit time of the group's highest GTID in `known` instead, if that time could be read.
         largest: Uncompressed size of the largest transaction, in bytes.
         source: The pod that sent the transactions, and its binary log file.
         file: Object key of the binary log, which is compressed with zstd and then optionally encrypted.

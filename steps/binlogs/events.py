@@ -148,7 +148,7 @@ class BinlogReader:
             remaining -= length
             if remaining < 0:
                 raise CorruptBinlog("a transaction is longer than its GTID event specifies")
-            # Reject the event, because a damaged type code could otherwise turn off checksum verification.
+            # Reject a format description here, because it may be a damaged event and could turn off checksums.
             if event.type == FORMAT_DESCRIPTION:
                 raise CorruptBinlog("a transaction contains a format description event")
             yield event
@@ -180,7 +180,7 @@ def event_body(event: Event, checksum_bytes: int) -> bytes:
 
 
 def new_event(like: Event, body: bytes, checksum_bytes: int) -> Event:
-    """Return an event with the header of `like` and a new body. The checksum is filled with zeros."""
+    """Return an event with a new body and the same header as the event `like`. The checksum is filled with zeros."""
     seconds, kind, server, _, position, flags = HEADER.unpack_from(like.data)
     length = HEADER.size + len(body) + checksum_bytes
     data, checksum = HEADER.pack(seconds, kind, server, length, position, flags) + body, bytes(checksum_bytes)
@@ -268,5 +268,5 @@ def _tagged_gtid(data: bytes) -> tuple[Gtid, int, int]:
             source, at = f"{source}:{data[at : at + length].decode()}".rstrip(":"), at + length
         else:
             fields[field] = integer()
-    number = fields[number_field] >> 1  # Drop the sign, which is stored in the lowest bit.
+    number = fields[number_field] >> 1  # The lowest bit is the sign, so shift it out.
     return Gtid(source, number), fields.get(original_field) or fields[immediate_field], fields[length_field]

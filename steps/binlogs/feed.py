@@ -39,8 +39,8 @@ class ArchiveFeed:
 
     Attributes:
         applied: The replica's executed GTID set. The caller keeps it up to date.
-        withheld: Statements that were not sent because they change cluster-specific accounts. Each GTID maps to the
-            other users in the statement.
+        withheld: Statements that were not sent because they change cluster-specific accounts. Maps each GTID to the
+            ordinary users that the same statement would also have changed.
         ended: Set by the caller to stop the feed.
     """
 

@@ -21,13 +21,14 @@ def ignored_tables(exclude: Iterable[str]) -> list[str]:
     """Return the REPLICATE_WILD_IGNORE_TABLE patterns for a backup that was created with `exclude`.
 
     The `mysql` schema is not listed, because the server would then ignore all changes to accounts and routines.
-    Point-in-time recovery does not use these filters, because the server ignores a whole statement if just one of its
-    tables matches.
+    Point-in-time recovery does not use these filters, because the server ignores a whole multi-table statement even if
+    only one of the tables matches a filter.
     """
     globs = [f"{schema}.*" for schema in SYSTEM_SCHEMAS if schema != "mysql"]
     for text in exclude:
         globs += [f"{schema}.{table or '*'}" for schema, table in NamePattern(text).readings]
-        # The server requires SCHEMA.TABLE patterns, so add a variant for each `*` that could match the dot.
+        # A `*` can match the dot between schema and table, but the server's filters require an explicit dot.
+        # For each `*`, add a variant of the pattern that has `*.*` in its place.
         globs += [
             f"{text[: star.end()]}.{text[star.start() :]}" for star in re.finditer(r"\*", text) if "`" not in text
         ]

@@ -89,7 +89,7 @@ def check_is_current(
 
 
 def check_unambiguous(archives: Sequence[Archive], backups: Sequence[Backup], named: GtidSet) -> None:
-    """Refuse GTIDs that identify different transactions before and after a fork.
+    """Refuse a recovery target whose GTIDs are ambiguous because the cluster has reused them.
 
     The user can resolve the ambiguity by specifying a backup.
 

@@ -177,7 +177,7 @@ def _most_gtids(backup: Backup) -> GtidSet:
 
 
 def _check_gaps(extent: Extent, backup: Backup, wanted: GtidSet, backups: Sequence[Backup]) -> None:
-    """Refuse to replay across a gap in the binlog archive, or on a backup that was created during such a gap."""
+    """Refuse a replay that would cross a gap in the binlog archive, or start from a backup taken during a gap."""
     span = span_of(backup, extent)
     unconfirmed = span.gap if span and wanted and not is_confirmed(backup, extent, span.gap) else None
     if gap := next((gap for gap in extent.last.gaps if gap.gtids & wanted), unconfirmed):
@@ -219,7 +219,7 @@ def _check_coverage(extent: Extent, newest: Backup, target: RecoveryTarget) -> N
 
 
 def _commits(archive: Archive, piece: Piece, keyring: Keyring | None) -> Iterator[Commit]:
-    # The manifest fully describes a single transaction, so skip reading the file, which may be huge.
+    # For a single transaction, the manifest has all the needed details. Do not read the file, which may be huge.
     if len(piece.gtids) == 1 and piece.last_commit:
         yield Commit(next(iter(piece.gtids)), piece.last_commit)
     elif piece.file:
@@ -230,7 +230,10 @@ def _commits(archive: Archive, piece: Piece, keyring: Keyring | None) -> Iterato
 def _split_at_target(
     extent: Extent, piece: Piece, target: RecoveryTarget, keyring: Keyring | None
 ) -> tuple[GtidSet, Commit | None]:
-    """Return all transactions up to a recovery target in `piece`, and the first commit after that target."""
+    """Return all transactions up to the recovery target, and the first commit after it.
+
+    `piece` is the archived binlog file in which to look for the target.
+    """
     if not target.is_reached_by(piece):
         return piece.known, None
     if target.gtid and target.gtid not in piece.gtids:
@@ -251,10 +254,10 @@ def _split_at_target(
 def _choose_backups(
     extent: Extent, backups: Sequence[Backup], target: RecoveryTarget, reached: GtidSet
 ) -> list[Backup]:
-    """Return the backups to try, in order of preference.
+    """Return the backups that a recovery can start from, in order of preference.
 
-    Slightly older backups come first if they cover more objects than the newest backup before the target. That newest
-    backup is the last choice. A backup that failed verification is used only if there is no other.
+    Backups that are slightly older but cover more schemas or tables come first. They are followed by the newest backup
+    before the recovery target. A backup that failed verification is used only if there is no other.
     """
     allowed = reached - target.skip
     usable = [
@@ -286,7 +289,7 @@ def _recovery_advice(extent: Extent, backups: Sequence[Backup]) -> str:
 
 
 def _survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None) -> tuple[int, Commit | None]:
-    """Check that the archived files contain `wanted`. Return the largest transaction's size and the last commit."""
+    """Check that the archive has the `wanted` transactions. Return the largest transaction size and the last commit."""
     largest, last = survey(archive, numbers, wanted, keyring)
     return largest, [commit for commit in _commits(archive, last, keyring) if commit.gtid in wanted][
         -1

@@ -54,8 +54,8 @@ def fetch_pieces(
 ) -> Generator[Fetched | DamagedArchive, None, None]:
     """Yield the manifest of each binlog piece in order, or the error if the manifest cannot be read.
 
-    The piece's file is included if it is in a bundle, or if it is small and `needs_file` returns true. If the file
-    cannot be read, it is omitted, and the caller gets the error when it opens the file.
+    A piece's file is returned with its manifest if the file is in a bundle, or if it is small and `needs_file` returns
+    true. An unreadable file is left out without an error. The caller gets that error when it opens the file.
     """
 
     def complete(item: tuple[int, Fetched | None]) -> Fetched | DamagedArchive:
@@ -91,5 +91,5 @@ def _from_first_wanted(archive: Archive, numbers: range, wanted: GtidSet) -> ran
         return numbers
     first = bisect_left(numbers, True, lo=1, key=reached)
     if first == len(numbers) or archive.piece(numbers[first]).before & wanted:
-        first -= 1  # The search may have skipped a damaged manifest. Include it, so that the caller gets the error.
+        first -= 1  # Include the previous piece. If its manifest is damaged, the caller must get that error.
     return numbers[first:]

@@ -1,7 +1,7 @@
-"""Reads the transactions that a member logged under the latest GTIDs of a set.
+"""Reads a member's most recent transactions from its binary log.
 
-The server skips all other transactions, so only a few MB are transferred. It scans about one binary log file to find
-them, because the files have no index.
+Only the last GTIDs of a given set are requested, so only a few MB are transferred. The server still has to scan about
+one binary log file, because the files have no index.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ from steps.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.mysql.gtid import Gtid, GtidSet
 
 WINDOWS = (5000, 50, 1)
-"""Numbers of recent transactions to read. The next number is tried if a read exceeds `TRANSFER_BYTES`."""
+"""How many recent transactions to read on each attempt. A read that exceeds `TRANSFER_BYTES` is retried with fewer."""
 TRANSFER_BYTES = 16 << 20
 SEARCH_BYTES = 64 << 20
-"""Older files are not searched once the newer files add up to this size."""
+"""Binary log files are searched from newest to oldest until their total size reaches this limit."""
 SEARCH_FILES = 100
 READ_SECONDS = 60.0
 
@@ -75,7 +75,10 @@ def read_recent_commits(address: str, credentials: Credentials, gtids: GtidSet) 
 
 
 def latest(gtids: GtidSet, number: int) -> GtidSet:
-    """Return the last `number` GTIDs of each interval, using only the last `_INTERVALS` intervals per source UUID."""
+    """Return the last `number` GTIDs of each interval in `gtids`.
+
+    For each source UUID, only the last `_INTERVALS` intervals are used.
+    """
     return GtidSet(
         {
             source: tuple((max(first, last - number + 1), last) for first, last in intervals[-_INTERVALS:])

@@ -16,11 +16,11 @@ _TABLE = f"{SCHEMA}.recovery"
 
 @dataclass(kw_only=True)
 class RecoveryState:
-    """The state of a cluster's last recovery. The progress of the replay is not stored, because `gtid_executed` has it.
+    """The state of a cluster's last recovery. The replay's progress is read from `gtid_executed` and not stored here.
 
     Attributes:
         backup: Name of the backup that the recovery started from.
-        workflow: The run that started the recovery or, once it is done, the run that finished it.
+        workflow: The run that started the recovery. After the recovery, the run that finished it.
         settings: Original values of the server variables that the recovery changes.
         outputs: Outputs of the restore so far. Empty until the backup is loaded.
         skipped: The GTID set that is replaced with empty transactions.

@@ -128,7 +128,7 @@ def _channel(host: str, credentials: Credentials, source: SourceServer) -> Itera
 
 def _start_channel(connection: Any, source: SourceServer) -> None:
     query(connection, "SET SESSION sql_mode = ''")
-    # GTID_ONLY saves writing the replication position for each transaction, but it requires REQUIRE_ROW_FORMAT.
+    # GTID_ONLY avoids writing the replication position for each transaction, but it requires REQUIRE_ROW_FORMAT.
     # REQUIRE_ROW_FORMAT is safe here, because Group Replication uses it for its own channels too.
     # See dev.mysql.com/doc/refman/8.4/en/replication-privilege-checks-gr.html.
     query(

@@ -112,8 +112,8 @@ def rearrange_map(
 ) -> Event:
     """Return a table map event with a different column list and without the optional metadata.
 
-    The metadata of an added column is all zeros. The applier then compares only the type code (`can_convert_field_to`
-    in `sql/rpl_utility.cc`), which is enough because no row image has a value for that column.
+    An added column gets all-zero metadata, which makes the applier compare only its type code (see
+    `can_convert_field_to` in `sql/rpl_utility.cc`). This is safe because no row image has a value for that column.
 
     Args:
         sources: For each new column, its position in `table`, or None if the column is added.

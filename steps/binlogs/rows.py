@@ -53,7 +53,10 @@ class TableMap(NamedTuple):
 
     @property
     def real_types(self) -> list[int]:
-        """The columns' type codes. ENUM and SET columns, which the binlog records as STRING, get their own codes."""
+        """The type code of each column.
+
+        The binlog records ENUM and SET columns as STRING. This list has their real type codes instead.
+        """
         return [
             metadata[0] if code == _STRING and metadata[0] in (_ENUM, _SET) else code
             for code, metadata in zip(self.types, self.metadata, strict=False)

@@ -1,4 +1,4 @@
-"""A minimal MySQL replication source that supports TLS, login, a few variables and the binlog dump."""
+"""A minimal MySQL replication source. It supports TLS, authentication, a few system variables and the binlog dump."""
 
 from __future__ import annotations
 
@@ -42,7 +42,10 @@ _TEXT_COLUMN = b"\3def\0\0\0\1v\0\x0c" + struct.pack("<HIBHBxx", 255, 1024, 0xFD
 
 
 class SourceServer(ThreadingTCPServer):
-    """Serves a feed to clients that log in with the generated `credentials`. `failure` holds the feed's exception."""
+    """Serves binlog events from `feed` to clients that log in with the generated `credentials`.
+
+    If the feed raises an exception, it is stored in `failure`.
+    """
 
     daemon_threads = allow_reuse_address = True
 
@@ -119,7 +122,8 @@ class _Session(BaseRequestHandler):
             "SERVER_ID": SERVER_ID,
             "SERVER_UUID": self.server.uuid,
             "GTID_MODE": "ON",
-            "BINLOG_CHECKSUM": "NONE",  # The replica uses this setting only until the first format description event.
+            # The replica uses this setting only until it receives the first format description event.
+            "BINLOG_CHECKSUM": "NONE",
         }
         for name, value in values.items():
             if name in sql.upper():

@@ -53,7 +53,10 @@ def is_confirmed(backup: Backup, extent: Extent, gap: Gap | None = None) -> bool
 
 
 def span_of(backup: Backup, extent: Extent) -> Span | None:
-    """Return a backup's recoverable period, or None if the archive starts after the backup or has not reached it."""
+    """Return the period that can be recovered from a backup.
+
+    Returns None if the archive starts after the backup, or has not yet caught up with it.
+    """
     in_backup = gtids_of(backup)
     within = in_backup.contains(extent.first.before) and extent.last.known.contains(in_backup)
     if not (within and belongs_to(backup, extent.archive.history)):
@@ -61,7 +64,7 @@ def span_of(backup: Backup, extent: Extent) -> Span | None:
     if not (is_confirmed(backup, extent) or in_backup.contains(extent.last.known)):
         return None
     gap = next((gap for gap in extent.last.gaps if not in_backup.contains(gap.gtids)), None)
-    # Round up, because backups record whole seconds. A physical backup is consistent as of its end, not its start.
+    # Add one second, because backups record whole seconds. A physical backup is consistent as of its end time.
     begin = (backup.end if backup.physical else backup.begin) + timedelta(seconds=1)
     return Span(begin, max(begin, gap.after if gap else extent.complete_until), gap)
 

@@ -1,4 +1,4 @@
-"""Streams a member's binary log over the replication protocol, starting after a GTID set."""
+"""Streams a member's binary log over the replication protocol, skipping the transactions in a given GTID set."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class BinlogStream:
         self.reader = BinlogReader(self._read)
 
     def set_patience(self, timeouts: int) -> None:
-        """Set the read timeout, doubling it for each of the earlier `timeouts`.
+        """Set the read timeout. It is doubled once for each earlier timeout, as counted by `timeouts`.
 
         A server that is reading a very large event sends no heartbeats, so it may need more time.
         """
@@ -107,7 +107,10 @@ class _Receiver(io.RawIOBase):
 
 @contextmanager
 def follow(address: str, credentials: Credentials, known: GtidSet, wait: bool = True) -> Iterator[BinlogStream]:
-    """Stream a member's transactions, except `known`. Without `wait`, the end of the log raises `SourceLost`."""
+    """Stream the transactions of a member that are not in `known`.
+
+    If `wait` is false, the stream raises `SourceLost` at the end of the binary log instead of waiting for more.
+    """
     request = dump_request(known)
     if not wait:
         request = bytes([request[0] | _DUMP_NON_BLOCK]) + request[1:]

@@ -14,7 +14,9 @@ from steps.mysql.gtid import GtidSet
 
 
 def survey(archive: Archive, numbers: range, wanted: GtidSet, keyring: Keyring | None) -> tuple[int, Piece | None]:
-    """Return the largest transaction size among the binlog pieces that contain `wanted`, and the last such piece.
+    """Check that the archive has the `wanted` transactions, and that their files exist.
+
+    Returns the size of the largest transaction in those files, and the manifest of the last file.
 
     Raises:
         DamagedArchive: A manifest cannot be read, or a file is missing or has the wrong size.

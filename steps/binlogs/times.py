@@ -37,7 +37,10 @@ _ZONE_ABBREVIATIONS = {
     "America/Denver": ("MDT",),
     "America/Los_Angeles": ("PDT",),
 }
-"""Unambiguous time zone abbreviations, keyed by a zone that uses them. CST, IST and PST, for example, are ambiguous."""
+"""The accepted time zone abbreviations, keyed by a zone that uses them.
+
+Ambiguous abbreviations, such as CST, IST and PST, are left out.
+"""
 
 
 def _any_name(names: tuple[str, ...]) -> str:
@@ -70,7 +73,7 @@ _OFFSET = re.compile(
 )
 _GO_MONOTONIC_CLOCK = re.compile(r" m=[+-][\d.]+$")
 _UNIX_TIME = re.compile(r"(?:@|(?!20\d\d[01]\d[0-3]\d))(?P<seconds>\d{10})(?P<fraction>(?:\d{3}){0,3}|\.\d+)")
-"""Matches a Unix time in s, ms, µs or ns. A number that looks like YYYYMMDDHH needs a leading `@`."""
+"""Matches a Unix time in s, ms, µs or ns. A number that could also be a date (YYYYMMDDHH) must start with `@`."""
 
 
 class InvalidTime(ValueError):
@@ -149,7 +152,7 @@ def _with_zone(local: datetime, zone: str) -> datetime:
 
 
 def _candidates(local: datetime, zone: str) -> list[datetime]:
-    """Return the instants that a local time can mean in a zone that is given by its name or abbreviation.
+    """Return the instants that correspond to a local time in `zone`, which is a time zone name or abbreviation.
 
     There are two instants if the clocks were set back at that time.
     """
@@ -180,7 +183,7 @@ def _in_named_zone(local: datetime, name: str) -> list[datetime]:
     first, second = (
         local.replace(tzinfo=timezone(time.utcoffset() or timedelta(), time.tzname() or key)) for time in folds
     )
-    # The folds are in reverse order if the local time does not exist because of a clock change (PEP 495).
+    # If the clocks skipped this local time, `fold=0` gives a later instant than `fold=1` (PEP 495).
     if first > second:
         return []
     return [first] if first == second else [first, second]

@@ -25,7 +25,8 @@ def parse_gtids(name: str, text: str) -> GtidSet:
     """Parse the parameter `name` as a GTID set, or raise BadParameters."""
     try:
         gtids = GtidSet.parse(text)
-        # Reject a tag without a number. `GtidSet.parse` ignores it, which would hide a typo such as UUID:1:l2.
+        # Reject a GTID tag that has no number, because `GtidSet.parse` would silently ignore it.
+        # For example, the typo UUID:1:l2 (for UUID:1:12) would be read as UUID:1 with the tag `l2`.
         if text and (
             not gtids.parts or _TAG_WITHOUT_NUMBER.search(text) or not all(map(_SOURCE.fullmatch, gtids.parts))
         ):

@@ -1,13 +1,15 @@
 """Deletes the parts of a cluster's binlog archive that no backup needs. This runs after the backups are pruned.
 
-A binlog history is stored as numbered pieces, each with a manifest and usually a binlog file. A recovery needs all
-transactions after its backup, so only the oldest pieces are deleted. A running restore is protected by the lease on its
-backup. Each removal is recorded in one object before anything is deleted. Readers therefore never see a partly deleted
-history, and the next run can finish an interrupted removal.
+The archive is stored as numbered segments called pieces, each with a manifest and usually a binlog file. A recovery
+needs all transactions after its backup, so only the oldest pieces are deleted. A running restore holds a lease on its
+backup, which keeps both the backup and the pieces after it.
+
+Before anything is deleted, a single write to S3 records what will be removed. Readers therefore never see a partly
+deleted archive, and the next run can finish an interrupted removal.
 
 An archiver that is killed before it writes a manifest leaves an orphaned file. Pruning does not search for such files,
-so that its cost does not grow with the size of the retained archive. An orphaned file is deleted together with the
-piece of the same number.
+because that search would get slower as the archive grows. An orphaned file is deleted together with the piece of the
+same number.
 """
 
 from __future__ import annotations
@@ -31,9 +33,12 @@ from steps.s3.inventory import StoredObject, abort_upload, delete_objects, list_
 from steps.s3.retry import ObjectUnreadable
 
 GRACE = timedelta(days=1)
-"""Grace period that allows for slow uploads, inactive archivers, and replication lag on the backed-up member."""
+"""Safety margin before anything is pruned.
+
+It allows for slow uploads, inactive archivers, and replication lag on the member from which a backup is taken.
+"""
 TOMBSTONE = "removing"
-"""Name of the marker object that exists in a binlog history's folder while the whole history is being deleted."""
+"""Name of the marker object that is placed in a binlog history's folder while the whole history is being deleted."""
 
 
 @dataclass
@@ -97,7 +102,7 @@ def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[s
             if catalog.at - backup.newest >= GRACE and not ownership.owns(backup.namespace, backup.unprefixed)
         ),
     }
-    # List the folders too, because the catalog misses a backup that finishes while the catalog is being read.
+    # List the backup folders too, because the catalog can miss a backup that finishes while the catalog is read.
     for name in {*unfinished, *catalog.unreadable, *bucket.own.folders(f"{layout.FOLDER}/")} - settled:
         match = BACKUP_NAME.fullmatch(name)
         if match and match["cluster"] == cluster and (name in unfinished or bucket.keys(layout.backup_prefix(name))):
@@ -145,7 +150,7 @@ class _Pruner:
             self._truncate(search, needed[self._result.reason])
 
     def _truncate(self, search: PieceSearch, needed: int) -> None:
-        """Delete the oldest binlog pieces, keeping piece `needed` and the piece before it, as well as all later pieces.
+        """Delete the binlog pieces before piece `needed`, except the one that immediately precedes it.
 
         The newest piece is never deleted, because the archiver resumes from it.
         """
@@ -160,7 +165,7 @@ class _Pruner:
         expected = 2 * ((start - search.start.piece) or (start - deleted_before))
 
         def delete_pieces(layer: Bucket) -> None:
-            # Outside the bucket's key prefix, start at piece 0, because S3 may have denied earlier deletions there.
+            # S3 may have denied earlier deletions outside the bucket's key prefix, so start from piece 0 there.
             numbers = range(0 if layer is self._bucket.unprefixed else deleted_before, start)
             self._delete(layer, objects_of_pieces(replace(archive, bucket=layer), numbers), expected)
 
@@ -201,7 +206,7 @@ class _Pruner:
             raise
 
     def _counted(self, objects: Iterable[StoredObject], bar: Progress | None = None) -> Iterator[str]:
-        """Add the objects' count and size to the result, and yield their keys unless this is a dry run."""
+        """Yield the keys of the objects to delete, and add the objects to the totals. A dry run yields nothing."""
         for stored in objects:
             self._result.objects += 1
             self._result.bytes += stored.size

@@ -22,21 +22,23 @@ def objects_of_history(bucket: Bucket, prefix: str) -> Iterator[StoredObject]:
 
 
 def objects_of_pieces(archive: Archive, numbers: range) -> Iterator[StoredObject]:
-    """Yield the manifests and files of the given binlog pieces, and the bundles that contain no later piece.
+    """Yield the manifests, files and bundles that can be deleted when the given binlog pieces are pruned.
 
-    A bundle is one object with copies of the manifests and small files of consecutive pieces.
+    A bundle is one object with copies of the manifests and small files of consecutive pieces. It is yielded only if all
+    of its pieces are before `numbers.stop`.
     """
     yield from _objects(archive, "pieces", numbers)
-    # Start one piece earlier, because the previous prune run may have missed an orphaned file of its last piece.
+    # Start one piece earlier, because the last piece that was pruned may have left an orphaned file.
     yield from _objects(archive, "files", range(max(numbers.start - 1, 0), numbers.stop))
-    # List bundles from piece 0, because the archiver may have written one while an earlier run deleted its pieces.
+    # List bundles from piece 0, because the archiver may have bundled pieces that an earlier run was deleting.
     yield from _objects(archive, BUNDLES, range(0, numbers.stop - numbers.stop % BUNDLE_PIECES, BUNDLE_PIECES))
 
 
 def _objects(archive: Archive, kind: str, numbers: range) -> Iterator[StoredObject]:
-    """List the objects of the given binlog pieces. Page sizes are chosen so that retained pieces are rarely listed."""
+    """List the objects of the given binlog pieces, with page sizes that avoid listing far beyond the last of them."""
     after, end = archive.key_prefix(kind, numbers.start), archive.key_prefix(kind, numbers.stop)
-    limit = min(len(numbers), 1)  # Request a single key first, to find out how many pieces are already deleted.
+    # Request a single key first, because its piece number shows how many pieces are left to list.
+    limit = min(len(numbers), 1)
     while limit and (page := list_page(archive.bucket, f"{archive.prefix}{kind}/", after, limit)):
         matching = [stored for stored in page if stored.key < end and _FOLDERS[kind](stored.key)]
         yield from matching

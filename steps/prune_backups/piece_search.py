@@ -1,6 +1,7 @@
 """Finds the piece (a numbered segment of the binlog archive) at which to truncate a binlog history.
 
-The search reads few manifests beyond that piece. If possible, it reads them from bundles, which hold copies of many.
+The search starts at the oldest piece, so it reads few manifests of the pieces that are kept. To save requests, it reads
+manifests from bundles if possible. A bundle is one object with copies of many manifests.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class PieceSearch:
         return gallop(range(self.first.number, self.last_number + 1), lambda number: reached(self.at_or_before(number)))
 
     def at_or_before(self, number: int) -> Piece:
-        """Return the manifest of binlog piece `number`. If it is unreadable, return the last readable one before it."""
+        """Return the manifest of binlog piece `number` or, if that is unreadable, the last readable one before it."""
         return next(filter(None, map(self._piece, range(number, self.first.number, -1))), self.first)
 
     def _piece(self, number: int) -> Piece | None:

@@ -84,7 +84,7 @@ def _remove_leftover(bucket: Bucket, leftover: UnfinishedBackup) -> bool:
     with bucket.tolerating_denial(layer, "removed"):
         for upload in leftover.uploads:
             abort_upload(layer, upload)
-        # Delete `@.json` last. If the deletion is interrupted, the next run reads the backup's namespace from it.
+        # Delete `@.json` last, because the next run needs the namespace in that file to resume an interrupted deletion.
         instance = backup_prefix(leftover.name) + INSTANCE
         delete_objects(layer, (key for key in leftover.keys if key != instance))
         layer.delete(instance)
@@ -103,9 +103,9 @@ def remove(bucket: Bucket, name: str, *, unprefixed: bool = False) -> bool:
 
 
 def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
-    """Delete a backup from `layer`, which is the part of the bucket either inside or outside the key prefix.
+    """Delete a backup from `layer`, which is either the part of the bucket under the key prefix or the part outside it.
 
-    Leases are read through `bucket`, because they can be in either part.
+    Leases are read from the whole `bucket`, because they can be in either part.
     """
     manifest, marker = backup_prefix(name) + MANIFEST, f"{REMOVING}/{name}"
     if _is_being_read(bucket, name):
@@ -147,7 +147,8 @@ def _is_being_read(bucket: Bucket, name: str) -> bool:
 def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
     """Return whether all files of a backup, except `tiphys.json`, still exist.
 
-    An interrupted deletion may be rolled back for a new reader only if the backup is still complete.
+    If a reader has started to use a backup whose deletion was interrupted, the deletion is undone, but only if the
+    backup is still complete.
     """
     sizes = bucket.keys(backup_prefix(name))
     try:
@@ -178,7 +179,7 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         if dry_run:
             log("removal-unfinished", backup=name)
         elif backup_prefix(name) + MANIFEST in layer.keys(backup_prefix(name) + MANIFEST):
-            layer.delete(marker)  # The run was interrupted before it deleted anything.
+            layer.delete(marker)  # The earlier run was interrupted before it deleted anything.
         elif _is_whole(layer, name, content) and _is_being_read(bucket, name):
             layer.put(backup_prefix(name) + MANIFEST, content)
             layer.delete(marker)

@@ -1,8 +1,8 @@
 """Pure functions that decide which backups of a cluster are kept, and by which rule.
 
-The `keep-*` rules select backups, and `max-age-days` and `max-count` then remove some of those. These backups are
-always kept: the newest, the newest that passed verification, the newest that has not failed verification, and any
-backup that is being read. All of this applies to dumps and physical backups separately.
+The `keep-*` rules select the backups to keep, and `max-age-days` and `max-count` then limit that selection. The
+following backups are always kept: the newest, the newest that passed verification, the newest that has not failed
+verification, and any backup that is being read. Dumps and physical backups are evaluated separately.
 """
 
 from __future__ import annotations

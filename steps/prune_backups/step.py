@@ -70,39 +70,43 @@ class PruneBackupsOutputs:
     "--keep-last",
     type=_COUNT,
     default=None,
-    help="Keep this many of the newest backups. If empty, the cluster's setting or 3 is used.",
+    help="Keep this many of the newest backups. "
+    "If empty, the value comes from the cluster's annotation, or is 3 if the annotation does not set it.",
 )
 @option(
     "--keep-daily",
     type=_COUNT,
     default=None,
-    help="Keep the newest backup of each day, for this many days. If empty, the cluster's setting or 7 is used.",
+    help="Keep the newest backup of each day, for this many days. "
+    "If empty, the value comes from the cluster's annotation, or is 7 if the annotation does not set it.",
 )
 @option(
     "--keep-weekly",
     type=_COUNT,
     default=None,
-    help="Keep the newest backup of each week, for this many weeks. If empty, the cluster's setting or 4 is used.",
+    help="Keep the newest backup of each week, for this many weeks. "
+    "If empty, the value comes from the cluster's annotation, or is 4 if the annotation does not set it.",
 )
 @option(
     "--keep-monthly",
     type=_COUNT,
     default=None,
-    help="Keep the newest backup of each month, for this many months. If empty, the cluster's setting or 6 is used.",
+    help="Keep the newest backup of each month, for this many months. "
+    "If empty, the value comes from the cluster's annotation, or is 6 if the annotation does not set it.",
 )
 @option(
     "--max-age-days",
     type=_COUNT,
     default=None,
-    help="Remove backups older than this many days, even if a keep rule selects them. 0 means no limit. If "
-    "empty, the cluster's setting or 0 is used.",
+    help="Remove backups older than this many days, even if a keep rule selects them. 0 means no limit. "
+    "If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.",
 )
 @option(
     "--max-count",
     type=_COUNT,
     default=None,
-    help="Keep at most this many backups, even if the keep rules select more. 0 means no limit. If empty, "
-    "the cluster's setting or 0 is used.",
+    help="Keep at most this many backups, even if the keep rules select more. 0 means no limit. "
+    "If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.",
 )
 @option(
     "--dry-run", type=click.BOOL, default=True, help="Only show what would be removed, and which rule keeps the others."
@@ -204,7 +208,10 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
 
 
 def check_known(plan: PrunePlan, catalog: Catalog, cluster: str, namespace: str) -> None:
-    """Raise BadParameters if there is nothing to prune. For a nonexistent cluster, this catches a mistyped name."""
+    """Raise BadParameters if the plan is empty.
+
+    This is called only if the cluster does not exist. An empty plan then suggests that its name was mistyped.
+    """
     if plan.decisions or plan.leftovers or plan.uploads or plan.objects or plan.unprefixed_objects or plan.notes:
         return
     others = sorted({backup.cluster for backup in catalog.backups if backup.namespace == namespace})

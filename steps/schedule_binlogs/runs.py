@@ -29,7 +29,10 @@ from steps.schedules.start_for_clusters import (
 )
 
 REASON_LABEL = "tiphys.dev/binlog-backup"
-"""Label for counting backup attempts. Its value identifies the binlog history and the gap that need the backup."""
+"""Label that groups the backup attempts made for the same reason, so that they can be counted for the backoff.
+
+Its value identifies the binlog history and its latest open gap, if any.
+"""
 FIRST_BACKOFF, MAX_BACKOFF = timedelta(minutes=5), timedelta(hours=6)
 MAX_SILENCE = timedelta(minutes=10)
 """An archiver that has written nothing for this long is considered dead.
@@ -66,7 +69,8 @@ class ClusterRuns:
     def being_restored(self) -> bool:
         """Whether a restore is still creating the cluster.
 
-        No archiver may start until then, because it would mistake the backup's GTIDs for a gap in the archive.
+        No archiver may start until the restore ends, because it would mistake the backup's GTIDs for a gap in the
+        archive.
         """
         return any(_arguments(run).get("create") == "true" for run in self._running("restore"))
 
@@ -128,7 +132,7 @@ class ClusterRuns:
                 self._remove(run, "it belongs to another Argo instance")
         if self._running(ARCHIVE):
             return
-        # The template owns the run, so the run is deleted when Tiphys is uninstalled by any method.
+        # The WorkflowTemplate owns the run, so uninstalling Tiphys by any method also deletes the run.
         owner = {"apiVersion": wanted["apiVersion"], "kind": "WorkflowTemplate", "name": ARCHIVE}
         wanted["metadata"]["ownerReferences"] = [{**owner, "uid": template["metadata"]["uid"]}]
         self._start(wanted)
@@ -148,7 +152,7 @@ class ClusterRuns:
             self.started.append(name_of(run))
 
     def _remove(self, run: Object, reason: str) -> None:
-        """Delete a run. Unlike stopping it, this releases its mutex even if its node is gone."""
+        """Delete a run. This releases the run's mutex even if its node is gone, which stopping the run would not do."""
         with suppress(NotFound):
             self._kube.delete("workflows", name_of(run), uid=run["metadata"]["uid"])
         self._live = [other for other in self._live if other is not run]

@@ -104,7 +104,8 @@ class DdlLog:
         piece = item.piece
         with open_piece(self.extent.archive.bucket, piece, self._keyring_for(piece), item.content) as reader:
             for position, transaction in enumerate(reader.transactions()):
-                # Check only the first events. DDL follows the GTID event, or BEGIN in CREATE TABLE ... SELECT.
+                # Check only the first events, because DDL comes directly after the GTID event or BEGIN.
+                # BEGIN precedes the DDL in the case of CREATE TABLE ... SELECT.
                 for event in islice(plain_events(transaction.events, reader.checksum_bytes), 3):
                     if event.type == QUERY and not is_begin(event, reader.checksum_bytes):
                         query = read_query(event, reader.checksum_bytes)

@@ -1,8 +1,9 @@
-"""Finds the definition that a table had at the time of a transaction, to name the columns of its row events.
+"""Finds the definition that a table had at the time of a transaction. It provides the column names for row events.
 
-The preferred source is the last backup or CREATE TABLE statement before the transaction, with the later DDL applied.
-The fallback is a later backup or the live server, if no DDL has changed the table in between. A definition must match
-the table map event, and the archive must have no gap between the definition's source and the transaction.
+The definition is taken from the last backup or CREATE TABLE statement before the transaction, and is updated with the
+DDL up to the transaction. If that fails, it is taken from a later backup or the live server, provided that no DDL has
+changed the table since the transaction. In both cases, the definition must match the table map event, and the archive
+must have no gap between the definition's source and the transaction.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ class _Unknown(Exception):
 
 
 class _Known(NamedTuple):
-    """A table definition and its origin. `max_hidden` is an upper bound on its hidden functional index columns."""
+    """A table definition, and where it was found.
+
+    `max_hidden` is the maximum number of hidden columns that the table's functional indexes may have added.
+    """
 
     definition: Definition
     source: str
@@ -60,7 +64,7 @@ class Definitions:
                 if known := find(name, place):
                     if layout := named_layout(logged, *known):
                         return layout
-                    # A mismatch means that an ALTER TABLE was not logged, so do not try the other sources.
+                    # A mismatch means that an ALTER TABLE was not logged, so do not look for another definition.
                     problems.append(f"the definition from {known.source} does not match the logged column types")
                     break
             except (_Unknown, StepError, ToolError) as error:
@@ -110,9 +114,10 @@ class Definitions:
         return self._applied(None, later)
 
     def _steps_back(self, place: Place) -> Iterator[tuple[GtidSet | None, Ddl | None, str]]:
-        """Walk backwards through the archive, and yield (GTIDs, DDL statement, problem) for each file and statement.
+        """Walk backwards through the archive, and yield a tuple for each binlog file and each DDL statement.
 
-        If a backup contains an item's GTIDs, the caller can take the definition from that backup and stop.
+        Each tuple is (GTIDs, DDL statement or None, error message). If a backup contains those GTIDs, the caller can
+        stop and take the table definition from that backup.
         """
         for stretch in self._log.before(place):
             yield stretch.known, None, stretch.problem
@@ -201,7 +206,10 @@ def _concerning(ddl: Ddl, name: Name) -> Statement | None:
 
 
 def _name_before(statement: Statement, name: Name) -> Name | None:
-    """Return the name that the table `name` had before a rename, or None if no table has that name afterwards."""
+    """Return the name that the table `name` had before a rename statement.
+
+    Returns None if the statement renames the table `name` to something else and no other table takes its name.
+    """
     names = [*statement.names, *filter(None, [statement.new_name])]
     for old, new in reversed(list(zip(names[::2], names[1::2], strict=False))):
         if name == new:

@@ -24,16 +24,17 @@ _UUID_BYTES = 16
 
 
 class UnusableKey(Exception):
-    """The key cannot be compared with the rows of a table. The message says why, and what to do."""
+    """A `--key` value cannot be compared with the rows of a table. The message says why, and what to do."""
 
 
 class KeyFilter:
     """Matches the rows of one table whose before or after image has any of the `--key` values.
 
-    A key is the value of the primary key, with commas between the values of a composite key, or COLUMN=VALUE pairs.
+    Each key is either a primary key value or a list of COLUMN=VALUE pairs. The parts of a composite primary key are
+    separated by commas.
 
     Raises:
-        UnusableKey: A key does not fit the table.
+        UnusableKey: A key does not match the table's columns.
     """
 
     def __init__(self, keys: Sequence[str], layout: Layout) -> None:
@@ -112,7 +113,7 @@ def _test(text: str, field: Field) -> _Test:
 
 
 def _binary_readings(text: str) -> list[bytes]:
-    """Return the possible bytes for `text`, read as literal text, as hexadecimal, or as a UUID in either byte order."""
+    """Return the byte strings that `text` may stand for: literal text, hexadecimal, or a UUID in either byte order."""
     readings = [text.encode(errors="surrogateescape")]
     if match := _HEXADECIMAL.fullmatch(text.strip("{}").replace("-", "")):
         readings.append(data := bytes.fromhex(match[1]))

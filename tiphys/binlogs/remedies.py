@@ -46,9 +46,10 @@ def remedies(
     *,
     with_fallback: bool = False,
 ) -> list[Remedy]:
-    """Return the `recover-table` and `undo-transaction` commands that can repair the transactions.
+    """Return the `recover-table` and `undo-transaction` commands that can repair the damage done by transactions.
 
-    For several transactions, the commands have placeholders for the GTID and for table names that differ.
+    If there are several transactions, the GTID is shown as a placeholder. So are the table names, unless they are the
+    same for all the transactions.
 
     Args:
         with_fallback: Whether to add a `recover-table` command to use if `undo-transaction` refuses the transaction.

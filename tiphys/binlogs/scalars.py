@@ -25,7 +25,7 @@ def decimal_text(data: bytes, precision: int, scale: int) -> str:
 
 
 def single_float(data: bytes) -> float:
-    """Decode a 4-byte FLOAT as the shortest decimal number that encodes to the same bytes."""
+    """Decode a 4-byte FLOAT, using the fewest decimal digits that preserve its value."""
     (exact,) = struct.unpack("<f", data)
     for digits in range(1, 10):
         with suppress(OverflowError):

@@ -1,10 +1,10 @@
 """Selects the transactions to show, so that a mistake is not buried under ordinary traffic.
 
-The selection is round-robin over the kinds of change and, within each kind, over the tables, largest transaction first.
-A single DROP, the largest DELETE and a table's only UPDATE are therefore all shown. Other transactions are only
-counted.
+Transactions are grouped by kind of change and by table, and are picked from the groups in round-robin order, largest
+first. A single DROP, the largest DELETE and a table's only UPDATE are therefore all shown. Transactions that are not
+picked are only counted.
 
-Within a table, unusual transactions alternate with the largest ones. A transaction is unusual if few others have the
+Within a group, unusual transactions alternate with the largest ones. A transaction is unusual if few others have the
 same shape: the same row count, tables, updated columns and statement, ignoring literals.
 """
 
@@ -26,9 +26,9 @@ from tiphys.binlogs.summary import Change, Summary
 _MOST_HARMFUL_FIRST = ("drop", "truncate", "delete", "update", "alter", "rename")
 _UNUSUAL_ONE_IN = 20
 _MAX_SHAPES = 1000
-"""Maximum number of distinct transaction shapes to track per table and kind of change.
+"""Maximum number of distinct transaction shapes (row count, tables, columns and statement) per table and change kind.
 
-If the workload is more varied than this, a rare shape does not indicate a mistake.
+In a workload with more variety than this, a rare shape is not a sign of a mistake.
 """
 _EXACT_ROWS = 16
 _LITERALS = re.compile(r"""(?:(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|/\*.*?\*/|-?\b\d[\w.]*|NULL\b)[\s,()]*)+""")
@@ -52,14 +52,14 @@ class _Entry(NamedTuple):
 
 
 class Shortlist:
-    """Keeps only the `limit` highest-ranked transactions per table and kind of change, so that memory use is bounded.
+    """Collects the `limit` highest-ranked transactions per table and kind of change, which bounds memory use.
 
     Args:
         moment: Among transactions of equal size, those closest to this time are preferred.
         tables: Patterns of the tables to include. If empty, all tables are included.
         kinds: The kinds of change to include. If empty, all kinds are included.
-        only_unusual: Whether to show only unusual transactions. A transaction is also shown if its kind of change
-            occurs at most twice for its table.
+        only_unusual: Whether to show only unusual transactions. A transaction also counts as unusual if at most two
+            transactions make that kind of change to the table.
 
     Attributes:
         matched: Number of transactions that changed an included table.
@@ -100,9 +100,9 @@ class Shortlist:
                 self._keep(self._examples[change, shape], entry)
 
     def rarity(self, summary: Summary, change: Change) -> tuple[int, int] | None:
-        """Return how rare a transaction is, or None if it is not unusual.
+        """Return (similar, total) transaction counts if a transaction is unusual, and None otherwise.
 
-        The result is the number of similar transactions and the total number of transactions with this change.
+        Both counts cover only the transactions that make the same kind of change to the same table.
         """
         alike, total = self._shapes[change][_shape(summary, change)], self._counts[change]
         return (alike, total) if 0 < alike * _UNUSUAL_ONE_IN <= total else None
@@ -140,7 +140,7 @@ class Shortlist:
         return _interleave([largest, unusual])
 
     def _keep(self, best: list[_Entry], entry: _Entry) -> None:
-        # Keep one extra entry, to report the size of the largest omitted transaction.
+        # Keep one extra entry, so that the size of the largest omitted transaction can be reported.
         (heapq.heappushpop if len(best) > self._limit else heapq.heappush)(best, entry)
 
     def _wanted_changes(self, summary: Summary) -> dict[Change, int | None]:

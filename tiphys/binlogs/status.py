@@ -16,7 +16,7 @@ from tiphys.binlogs.text import wrap
 from tiphys.runs.backups import age
 
 SILENT_SECONDS = 60.0
-"""An archiver is reported as stopped if its status is older than this limit and older than its maximum lag."""
+"""An archiver is reported as stopped if the age of its status exceeds both this limit and its maximum lag."""
 
 
 def backup_spans(bucket: Bucket, backups: Sequence[Backup]) -> tuple[dict[str, Span], list[str]]:

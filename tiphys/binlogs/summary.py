@@ -72,7 +72,7 @@ def summarize(
             _add_rows(summary, event, *tables[event.data[TABLE_ID]], checksum_bytes, consumer)
         elif code == QUERY:
             query = read_query(event, checksum_bytes, whole=False)
-            # Remember the character set of BEGIN, because the rows query events that follow do not record one.
+            # Save the character set for the Rows_query events that follow BEGIN, because they do not record their own.
             encoding = query.encoding
             _add_statement(summary, query.schema, query.readable)
         elif code == _ROWS_QUERY:

@@ -63,7 +63,8 @@ def parse_window(
         return Window(center - width, center + width, center)
     end = archive_end if until is None else _parse_time_option("--until", until, now)
     begin = end - width if since is None else _parse_time_option("--since", since, now)
-    if until and begin > end and _CLOCK.fullmatch(until):  # A time of day in `--until` may be in the future.
+    # If `--until` is a time of day and falls before the start, the user may mean its next occurrence.
+    if until and begin > end and _CLOCK.fullmatch(until):
         later = _parse_time_option("--until", until, now + timedelta(hours=12))
         end = later if until[0].isdigit() and later - begin <= timedelta(hours=12) else end
     if until and begin > end:

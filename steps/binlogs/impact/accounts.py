@@ -17,8 +17,8 @@ _WITH_CREATE = frozenset({"CREATE", "ALL", "ALL PRIVILEGES"})
 class Accounts:
     """Analyzes statements that change accounts and privileges.
 
-    MySQL rejects a grant on a nonexistent table unless the grant includes CREATE. If the restored copy lacks the table,
-    CREATE is therefore added to the grant, and is revoked after the replay.
+    MySQL rejects a grant on a nonexistent table unless the grant includes the CREATE privilege. If the restored copy
+    lacks the table, CREATE is therefore added to the grant, and then revoked after the replay.
 
     Args:
         existence: Collects the conflicts and the accounts that exist on only one server.
@@ -34,10 +34,13 @@ class Accounts:
         the source had `partial_revokes` enabled.
         """
         self._can_create: dict[tuple[Account, Name], bool] = {}
-        """The CREATE privileges on tables in the restored copy. The value is False if the privilege is temporary."""
+        """Whether each account has a permanent (True) or temporary (False) CREATE privilege on a table of the copy."""
 
     def restore_grant(self, statement: Statement, change: AccountChange) -> None:
-        """Record a grant from the backup. The restore omits grants on nonexistent tables, so the script adds them."""
+        """Record a grant from the backup.
+
+        The restore omits grants on nonexistent tables, so such a grant is scheduled to run before the replay.
+        """
         if all(
             self._is_replayed(account.user) and _subject(account) not in self._existence.only_in_source
             for account in change.accounts

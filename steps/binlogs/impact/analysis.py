@@ -140,7 +140,7 @@ class _Pass:
                     self._script.edit(step.position, rewrite)
 
     def _refuse_rows(self, gtid: Gtid, name: Name, message: str) -> None:
-        """Stop applying changes to a table that caused a server error.
+        """Stop applying changes to a table if it caused the server error `message`.
 
         The table is assumed to be the cause if `message` mentions it, or if `message` is empty.
         """

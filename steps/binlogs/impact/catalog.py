@@ -14,7 +14,7 @@ from steps.dumps.server_schema import SYSTEM_SCHEMAS, Selection
 from steps.mysql.gtid import Gtid
 
 OWN_SCHEMAS = frozenset(SYSTEM_SCHEMAS) - {"mysql"}
-"""Cluster-specific schemas, whose changes are not replayed. Changes to the mysql schema are always replayed."""
+"""Cluster-specific schemas, whose changes are not replayed. The `mysql` schema is not one of them."""
 
 
 class Step(NamedTuple):
@@ -40,7 +40,7 @@ class Table:
         skipped_names: The columns, indexes and partitions that skipped statements refer to.
         added_key: The invisible primary key that only the copy has.
         ordered: Whether the rows are stored in the same order on both servers.
-        rearranged: Whether row events were mapped to different columns, so that the result depends on `copy`.
+        rearranged: Whether row events were mapped to different columns, which relies on `copy` being correct.
         cause: The reason why the table differs from the source in ways that the user did not request.
         replaces: Whether the table took the name of a table that still exists in the copy.
         triggers: The lowercase names of its triggers in the copy.
@@ -78,10 +78,10 @@ class Table:
 
 @dataclass
 class Hints:
-    """Information about later transactions, collected in one analysis pass for use in the next.
+    """Facts about later transactions, which one analysis pass collects for the next pass.
 
     Attributes:
-        needed: The `origin` of each excluded table from which an included table is later derived.
+        needed: The `origin` of each excluded table that an included table is later derived from.
         counted: The `origin` of each table whose AUTO_INCREMENT counter is later reset by a skipped statement.
     """
 
@@ -162,7 +162,10 @@ class Catalog:
         return f"the copy has it as {other}" if other else table.absence
 
     def lost_parents(self, child: Table) -> list[Name]:
-        """Return the parent tables of `child` that are out of sync with the source, ignoring merely excluded ones."""
+        """Return the foreign key parents of `child` that are out of sync with the source.
+
+        A parent is not returned if it is missing only because it was excluded.
+        """
         parents = [key.parent for key in child.copy.foreign.values()] if child.copy else []
         return [
             parent
@@ -182,7 +185,7 @@ class Catalog:
         return self._foreign_keys().get(parent, [])
 
     def below_excluded(self) -> Iterator[tuple[Table, Name]]:
-        """Yield each table that receives cascading deletes from an excluded table, with the excluded table's name."""
+        """Yield (child table, parent name) for each foreign key that has an ON DELETE action and an excluded parent."""
         for parent, children in self._foreign_keys().items():
             if parent not in self.copy and not self.wants(parent):
                 yield from ((child, parent) for child, foreign in children if foreign.on_delete)
@@ -196,7 +199,10 @@ class Catalog:
         return self._children[1]
 
     def conflicts(self) -> Iterator[Conflict]:
-        """Yield the conflicts of all included tables. A table with different names on the two servers appears twice."""
+        """Yield the conflicts of all included tables.
+
+        If a table has different names on the source and in the restored copy, it is reported under both names.
+        """
         for name, table in [*self.source.items(), *self.copy.items(), *self._expected]:
             if table.cause and self.wants(name):
                 yield Conflict(f"{'view' if table.is_view else 'table'} {name}", table.cause)

@@ -8,7 +8,10 @@ from dataclasses import dataclass, field
 from steps.binlogs.sql.definition import Definition
 
 MAX_KEYS = 400_000
-"""Maximum size of each per-table key set (about 100 bytes per key). Above this limit, any row may differ."""
+"""Maximum number of keys in each of a table's key sets. A key takes about 100 bytes of memory.
+
+If the limit is exceeded, the analysis assumes that any row of the table may differ.
+"""
 
 Values = Mapping[str, bytes | None]
 """A row image, keyed by column ID."""
@@ -25,7 +28,7 @@ def key_of(values: Values | None, columns: tuple[str, ...], label: tuple[str, ..
 
 
 def keys_of(values: Values | None, keys: Iterable[tuple[str, ...]]) -> set[int]:
-    """Return the hashes of the values of several keys."""
+    """Return the hash of a row's value for each of `keys`, omitting values that are NULL or incomplete."""
     return {found for columns in keys if (found := key_of(values, columns)) is not None}
 
 
@@ -33,9 +36,10 @@ def keys_of(values: Values | None, keys: Iterable[tuple[str, ...]]) -> set[int]:
 class RowDifferences:
     """The rows of one table that differ between the source and the restored copy. Keys are stored as hashes.
 
-    A row that exists on both servers can differ only because a change was omitted, so all such rows are known. The keys
-    of rows that exist only in the copy may be unknown, for example after a skipped TRUNCATE. Such a row matters in only
-    two cases: it causes a duplicate key error, which the applier reports, or its parent row is deleted.
+    A row that exists on both servers can differ only because a change was omitted, so all such rows are known. For rows
+    that exist only in the copy, the keys may be unknown, for example after a skipped TRUNCATE. These extra rows affect
+    the replay in only two cases: if one causes a duplicate key error, which the applier reports, or if the replay
+    deletes a parent row that one of them references.
 
     Attributes:
         missing: Rows of the source that the copy lacks.
@@ -96,7 +100,10 @@ class RowDifferences:
         return differing | self.changed_anywhere if before is not None else frozenset()
 
     def lose_keys(self) -> None:
-        """Replace the per-row differences with table-wide flags, for example because the key encoding has changed."""
+        """Discard the keys of the differing rows, and record only that the table has such rows.
+
+        This is needed if the stored keys are no longer valid, for example because a key column has a new type.
+        """
         self.changed_anywhere = self.changed_anywhere.union(*self.changed.values())
         self.unknown_extra = self.has_extra
         self.unknown_missing |= bool(self.missing)

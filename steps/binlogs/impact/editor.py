@@ -69,7 +69,7 @@ def _rewritten(event: Event, rewrite: Rewrite, in_transaction: bool, checksum_by
     if rewrite != OMIT:
         query = read_query(event, checksum_bytes)
         yield query.rewritten(rewrite.sql, checksum_bytes, check_foreign_keys=rewrite.check_foreign_keys)
-    elif not in_transaction:  # Send an empty transaction instead, so that the replica still records the GTID.
+    elif not in_transaction:  # Replace the transaction with an empty one, so that the replica still records its GTID.
         yield from (control_event(event, sql, checksum_bytes) for sql in ("BEGIN", "COMMIT"))
 
 

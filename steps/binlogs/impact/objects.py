@@ -84,7 +84,7 @@ class Objects:
         if verb == "DROP":
             for table in [table for table in catalog.source if table.schema == name.schema]:
                 if (removed := catalog.remove(step, table)) and step.skipped:
-                    # The DROP is skipped, so the restored copy keeps rows that may reference other tables.
+                    # The DROP is skipped, so the copy keeps this table's rows, which may reference other tables.
                     removed.rows.unknown_extra = True
             if not step.skipped:
                 catalog.copy = {table: found for table, found in catalog.copy.items() if table.schema != name.schema}

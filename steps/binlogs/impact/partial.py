@@ -44,17 +44,19 @@ class Dependencies:
             self._keys[table].update(table.copy.foreign.values() if table.copy else ())
 
     def note_rows(self, event: Event, layout: TableMap) -> None:
-        """Record whether a row event is an update whose foreign key cascades are not logged."""
+        """Set a flag if a row event is an update and the server did not log its foreign key cascades."""
         if self._catalog.only and ROW_EVENTS[event.type] == "update" and layout.schema not in SYSTEM_SCHEMAS:
             self._unlogged_updates |= not flags_of(event) & CASCADES_LOGGED
 
     def lacking(self) -> set[Name]:
         """Return the additional tables that the replay needs. These tables may in turn need further tables.
 
-        A table is needed if a loaded table is derived from it, or if it is the foreign key parent of a table with a
-        conflict. If any update was logged without its cascades, the parent of every foreign key with an ON UPDATE
-        action is needed too. Otherwise a cascade through that parent would go unnoticed, because its own foreign keys
-        are unknown.
+        A table is needed in three cases:
+
+        - A loaded table is derived from it.
+        - It is the foreign key parent of a table that has a conflict.
+        - It is the parent in a foreign key with an ON UPDATE action, and some update was logged without its cascades.
+          The foreign keys of a table that is not loaded are unknown, so a cascade through it would go unnoticed.
         """
         if not self._catalog.only:
             return set()

@@ -30,7 +30,8 @@ class RowRule:
 
     Attributes:
         omit: Whether the events are omitted.
-        sources: For each column of the copy, its position on the source, or None. Empty if the columns are the same.
+        sources: For each column of the restored copy, its position on the source, or None if the source lacks it.
+            Empty if both tables have the same columns.
         added: The type code of each column that only the copy has, by its position.
         changes_only: Whether an update sets only the values that it changed.
         always_set: Positions of the source columns that an update sets even with `changes_only`.
@@ -60,14 +61,14 @@ OMIT = Rewrite()
 
 @dataclass
 class Cause:
-    """The reason why an object first diverged from the source, and all transactions that conflict on that object."""
+    """The reason why an object first diverged from the source, and the transactions that cause conflicts for it."""
 
     reason: str
     gtids: list[Gtid] = field(default_factory=list)
     count: int = 0
 
     def add(self, gtid: Gtid) -> None:
-        """Record a conflicting transaction, unless it is the same as the previous one."""
+        """Record a conflicting transaction. Consecutive calls with the same GTID count as one."""
         if self.gtids[-1:] != [gtid]:
             self.count += 1
             self.gtids[MAX_LISTED - 1 :] = []
@@ -95,8 +96,8 @@ class Script:
         edits: For each transaction, its edits by event index. An edit is a rewritten statement or the rows to omit.
         before: Statements to run once, before the first transaction.
         after: Idempotent statements to run after the last transaction.
-        tables: The tables and views that the copy must have after the replay, with column names for those whose
-            rows are rearranged.
+        tables: The tables and views that the copy must have after the replay, each with its column names if
+            its row events are mapped to different columns.
         definitions: The definition of each table after the replay, or None if it is unknown. Views are not listed.
         triggers: The lowercase trigger names of each table after the replay.
         lacking: Tables that must be added to the plan's `only` for a correct result.

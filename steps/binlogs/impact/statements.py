@@ -117,7 +117,7 @@ class Statements:
         if keys <= self._temporary and (new_name := statement.new_name):
             self._temporary = self._temporary - keys | {(query.thread, new_name)}
             return True
-        # Assume that an unknown table is a temporary table that was created before the backup.
+        # Assume that an unknown table is a temporary table whose CREATE statement predates the backup.
         return keys <= self._temporary or (names[0] not in self._catalog.source and names[0].schema != "mysql")
 
     def _record_refusal(self, step: Step, statement: Statement) -> None:

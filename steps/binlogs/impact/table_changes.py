@@ -54,7 +54,8 @@ def alter_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     if old_keys[:1] != new_keys[:1]:
         table.rows.lose_keys()
     elif old_keys != new_keys:
-        # A key was added or changed, and its values are unknown for the rows that differ between the servers.
+        # A key was added or changed, and its values were not tracked for rows that differ between the servers.
+        # Assume that the restored copy has key values that the source lacks.
         table.rows.unknown_extra |= table.rows.has_extra or bool(table.rows.changed)
     if _only_renames(statement):
         table.source = before
@@ -112,7 +113,7 @@ def _blocking_reason(table: Table, statement: Statement, before: Definition | No
 
 
 def _drop_added_key(step: Step, table: Table, statement: Statement) -> Rewrite | None:
-    """Drop the invisible key that the restore added, in the same statement that adds the table's real key."""
+    """If an ALTER TABLE adds a real key, extend it to drop the invisible primary key that the restore added."""
     definition, body = table.source, statement.body.rest()
     if not table.added_key or definition is None or not (definition.key or definition.counter):
         return None

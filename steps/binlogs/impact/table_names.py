@@ -20,7 +20,7 @@ def create_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite 
     """Analyze CREATE TABLE. Return None if the statement is sent unchanged."""
     name, body = statement.names[0], statement.body.rest()
     if "IF" in statement.modifiers and (name in catalog.source or (name not in catalog.gone and catalog.find(name))):
-        # CREATE TABLE IF NOT EXISTS may have had no effect, because an excluded table may have had this name.
+        # Assume that IF NOT EXISTS made this a no-op, because the table is known or may exist as an excluded table.
         return None if name in catalog.copy else OMIT
     table = Table(step.position, absence="it was created under an excluded name")
     wanted = catalog.wants(name) or table.origin in catalog.hints.needed
@@ -76,11 +76,11 @@ def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
             continue
         table, in_copy = catalog.remove(step, name), catalog.copy.get(name)
         if step.skipped and in_copy:
-            # The DROP is skipped, so the restored copy keeps rows that may reference other tables.
+            # The DROP is skipped, so the copy keeps this table's rows, which may reference other tables.
             in_copy.rows.unknown_extra = True
         if step.skipped or (in_copy is None and (table or not catalog.wants(name))):
             continue
-        # This also matches a table that is unknown on both servers, because both values are then None.
+        # This is also true if neither server is known to have the table, because both values are then None.
         if in_copy is table:
             catalog.copy.pop(name, None)
             dropped.append(name)
@@ -177,7 +177,10 @@ def _is_dropped(catalog: Catalog, table: Table) -> bool:
 
 
 def _continue_table(catalog: Catalog, name: Name, table: Table, definition: Definition | None) -> None:
-    """Map a table that was recreated on the source to the old table in the restored copy, by column name."""
+    """Treat a table that was dropped and recreated on the source as the table that the restored copy kept.
+
+    The columns of the two tables are matched by name.
+    """
     known = {column.name: column.id for column in table.copy.columns} if table.copy else {}
     if definition is not None:
         ids = {column.id: known.get(column.name, f"new{column.id}") for column in definition.columns}

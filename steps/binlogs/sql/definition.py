@@ -15,9 +15,9 @@ PRIMARY = "primary"
 _CONSTRAINTS = ("PRIMARY", "UNIQUE", "FOREIGN", "CHECK")
 _NOT_A_COLUMN = ("CONSTRAINT", *_CONSTRAINTS, "KEY", "INDEX", "FULLTEXT", "SPATIAL", "PARTITION")
 _GENERATED_NAME = re.compile(r".*_ibfk_(\d+)")
-"""Matches a foreign key name that the server generated.
+"""Matches a foreign key name that the server generated, such as `orders_ibfk_1`.
 
-The server changes such a name when the table is renamed, so only the number identifies the key.
+Renaming the table changes the name's prefix, so only the trailing number identifies the foreign key.
 """
 
 
@@ -28,8 +28,8 @@ class ForeignKey:
     Attributes:
         columns: IDs of the child's columns.
         referenced: Names of the parent's columns. Empty means the primary key.
-        on_delete: CASCADE, SET, or empty if deleting a referenced parent row is restricted.
-        on_update: CASCADE, SET, or empty if changing a referenced parent key is restricted.
+        on_delete: The ON DELETE action: CASCADE, SET (for SET NULL or SET DEFAULT), or empty for RESTRICT.
+        on_update: The ON UPDATE action, with the same values as `on_delete`.
     """
 
     columns: tuple[str, ...]
@@ -230,7 +230,7 @@ class _Builder:
     def _set_default(self, clause: Cursor) -> None:
         clause.accept("COLUMN")
         name, verb = clause.take().value.lower(), clause.take().word
-        # Ignore a column that is not in `existing`, because this same statement adds it.
+        # A column that this same statement adds is not in `existing`, so a change to its default is ignored.
         if clause.accept("DEFAULT") and name in self.existing:
             computed = clause.peek().word == "("
             constant = verb == "SET" and not computed and clause.peek().word != "NULL"

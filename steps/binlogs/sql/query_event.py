@@ -96,7 +96,7 @@ def read_query(event: Event, checksum_bytes: int, *, whole: bool = True) -> Quer
 
 
 def control_event(like: Event, sql: str, checksum_bytes: int) -> Event:
-    """Return a BEGIN or COMMIT event with the timestamp of `like`."""
+    """Return a BEGIN or COMMIT event that has the same timestamp as the event `like`."""
     header = HEADER.pack(HEADER.unpack_from(like.data)[0], QUERY, 0, 0, 0, 0)
     return new_event(Event(header), _POST_HEADER.pack(0, 0, 0, 0, 0) + b"\0" + sql.encode(), checksum_bytes)
 

@@ -63,7 +63,7 @@ def _pattern(sql_mode: int) -> re.Pattern[str]:
 
     escapes = not sql_mode & NO_BACKSLASH_ESCAPES
     texts = "|".join([text("'", escapes), text('"', escapes and not sql_mode & ANSI_QUOTES), text("`", False)])
-    # Skip only the delimiters of a versioned comment, because the server executes its content.
+    # The server executes the content of a versioned comment (/*! ... */), so skip only its delimiters.
     comment = r"/\*!\d*|\*/|/\*.*?\*/|(?:--(?=\s|$)|\#)[^\n]*"
     return re.compile(rf"{comment}|({texts})|([\w$\x80-\uffff]+|\S)", re.DOTALL)
 
@@ -103,7 +103,7 @@ class Cursor:
         return self.at < len(self.tokens)
 
     def peek(self, ahead: int = 0) -> Token:
-        """Return the next token, or the token at offset `ahead` from it, without advancing."""
+        """Return the next token without advancing. `ahead` is the number of tokens to look past it."""
         return self.tokens[self.at + ahead] if 0 <= self.at + ahead < len(self.tokens) else _END
 
     def take(self) -> Token:
