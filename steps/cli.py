@@ -125,7 +125,10 @@ class LazyGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Check the template's version first, because a newer template may use unknown commands or options."""
+        """Check the template's version before resolving the command.
+
+        A template that is newer than this program may use commands or options that the program does not have.
+        """
         from steps.declare import exit_with_error
         from steps.errors import StepError
         from steps.log import set_step

@@ -74,7 +74,7 @@ class StepOption(click.Option):
         if isinstance(value, str):
             typed, value = value, describe(self).normalize(value)
             if self.name == "cluster" and typed != value:
-                # Reject the value instead of trimming it, because Argo has already used it in the mutex name.
+                # Reject the cluster name instead of trimming it, because Argo has already used it to name a mutex.
                 # A mutex with the untrimmed name would not block other runs on this cluster.
                 raise click.BadParameter(
                     f"{typed[:60]!r} has leading or trailing whitespace. Use {value[:60]!r}", ctx, self

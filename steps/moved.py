@@ -1,4 +1,4 @@
-"""Keeps the import paths, names and calls of earlier releases working, with a DeprecationWarning.
+"""Keeps the import paths, names and signatures of earlier releases working. Their use issues a DeprecationWarning.
 
 Each package lists its changes in `moved.txt`, whose header describes the format. An import hook creates the modules
 that no longer exist, and adds the aliases and adapters to a module when it is imported.
@@ -38,7 +38,7 @@ class MovedModules(MetaPathFinder, Loader):
 
     @cached_property
     def _modules(self) -> set[str]:
-        """The old names of the modules that were moved, or that contained a name that was moved or renamed."""
+        """The original import paths of all modules that were moved, or from which a name was moved or renamed."""
         return {old.partition(":")[0] for old in self.table if _is_import_path(old)}
 
     @cached_property
@@ -117,7 +117,7 @@ class _Alias:
 
     def __get__(self, instance: object, cls: type) -> Any:
         if _defining_class(cls, self._old) is not self._owner and self._new in vars(self._owner):
-            # An override is calling `super()`. Bypass the instance lookup, which would call that override again.
+            # An override called `super()`. Use the base class's attribute directly to avoid infinite recursion.
             value = vars(self._owner)[self._new]
             if hasattr(value, "__get__"):
                 value = value.__get__(instance, cls)
@@ -205,12 +205,12 @@ def _add_aliases(cls: Any, renames: dict[str, str]) -> None:
 
 
 def _link_overrides(cls: type[object], renames: dict[str, str]) -> None:
-    """Make an override in a subclass or its mixin take effect under both the old and the new name."""
+    """If a subclass or mixin overrides a renamed member, make both the old and the new name use that override."""
     for old, new in renames.items():
         defined = vars(_defining_class(cls, old, new))
         if old in defined and not isinstance(defined[old], _Alias):
             if new in defined:
-                # Use RuntimeWarning, because Python hides most DeprecationWarnings and this override has no effect.
+                # The override with the old name is ignored. Use RuntimeWarning, which Python shows by default.
                 _warn(f"{cls.__name__} defines both {old} and its new name {new}: only {new} is used", RuntimeWarning)
                 continue
             _warn(f"{cls.__name__} overrides {old}, which was renamed to {new}")

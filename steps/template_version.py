@@ -41,7 +41,7 @@ def check_template_version() -> None:
 
 
 def is_unversioned_template() -> bool:
-    """Return whether a template that does not state its version, as in 0.1.0, runs this step."""
+    """Return whether this step was started by a template that does not pass its version, such as one from 0.1.0."""
     return bool(os.environ.get("TIPHYS_WORKFLOW")) and not os.environ.get(VARIABLE)
 
 

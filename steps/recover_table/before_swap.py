@@ -31,7 +31,10 @@ _COUNTER_TYPE = (
 
 
 def raise_counters(live: Target, state: Restore, request: Request, plan: RecoveryPlan, backup: RestorePlan) -> None:
-    """Raise each staged table's AUTO_INCREMENT above every archived ID, including IDs after the recovery target."""
+    """Set each staged table's AUTO_INCREMENT counter above the table's highest ID in the binlog archive.
+
+    This includes IDs that were generated after the recovery target, so that they are not reused.
+    """
     names = TemporaryNames(state)
     with live.session() as connection:
         signed = {

@@ -47,7 +47,7 @@ def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_c
     try:
         with closing(Bucket.from_environment()) as bucket:
             dump = TemporaryDump(bucket, kube.namespace, workflow)
-            # If the dump is incomplete, the run has not written to the live cluster, which then needs no cleanup.
+            # A run writes to the live cluster only after its dump is complete, so skip the cluster otherwise.
             if dump.is_complete() and (resource := kube.find("innodbclusters", cluster)):
                 credentials = root_credentials(kube, resource)
                 settle(Target(wait_for_primary(kube, cluster, credentials, seconds), credentials), dump)

@@ -69,7 +69,7 @@ def plan_tables(
 
 
 def defer_tables(plan: RecoveryPlan, patterns: Sequence[str]) -> Request:
-    """Return a request for a physical backup, with the transactions to replay but with unresolved table patterns.
+    """Return a request to recover from a physical backup, leaving the table patterns to be resolved later.
 
     The backup's tables are unknown until it has been restored on the scratch server.
     """
@@ -105,7 +105,7 @@ def _resolve(text: str, plan: RecoveryPlan, dump: RestorePlan, script: Script) -
 
 
 def _refuse_taken_names(script: Script, tables: set[Name], in_use: Collection[Attached]) -> None:
-    """Refuse the swap if another live table uses a trigger or foreign key name that a recovered table needs.
+    """Refuse the swap if a recovered table's trigger or foreign key has the same name as one on another live table.
 
     This happens, for example, if the original table was renamed.
     """

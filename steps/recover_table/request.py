@@ -30,9 +30,9 @@ class Request:
         id: Random ID, which distinguishes runs that have the same workflow name.
         gtids: The transactions to replay.
         point: Description of the recovery target, for messages.
-        tables: The tables to recover, with their names at that point.
+        tables: The tables to recover, under the names that they had at the recovery target.
         needed: Other tables that the replay needs on the scratch server. They are not copied to the live cluster.
-        child_keys: The foreign keys that other tables had to `tables` at that point.
+        child_keys: The foreign keys of other tables that referenced `tables` at the recovery target.
         patterns: Table patterns to resolve once a physical backup is restored on the scratch server. Empty for a dump.
     """
 
@@ -58,7 +58,7 @@ class Request:
         return f"{workflow}/{self.id}"
 
     def applied_to(self, plan: RecoveryPlan) -> RecoveryPlan:
-        """Limit a plan to the requested tables and transactions. The archive may have grown since the preflight."""
+        """Limit a plan to this request's tables and transactions, ignoring anything archived since the preflight."""
         return replace(plan, gtids=GtidSet.parse(self.gtids), only=frozenset({*self.tables, *self.needed}))
 
     def encode(self) -> str:

@@ -102,7 +102,7 @@ class RecoverTableOutputs:
     "--backup",
     type=OBJECT_NAME,
     default="latest",
-    help="Name of the backup to start from, or latest for the newest one before the target.",
+    help="Name of the backup to start from, or `latest` for the newest backup before the recovery target.",
 )
 @replace_option
 @dry_run_option
@@ -196,8 +196,8 @@ def conclude(live: Target, transfer: Transfer, restored: RestoreOutputs, replace
     log("tables-recovered", verdict=outputs.verdict, schema=schema)
     if problems:
         raise Incomplete(
-            f"The tables are {'in use' if replace else f'in {schema}'}, but {'; '.join(problems)}. See the output "
-            "summary and the log, and repair this manually.",
+            f"The recovered tables {'have replaced the live tables' if replace else f'are in {schema}'}, but "
+            f"{'; '.join(problems)}. See the `summary` output and the log for details, and repair this manually.",
             outputs,
         )
     return outputs
@@ -227,7 +227,7 @@ def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: Re
         plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube, physical=physical)
     if (plan.backup.namespace, plan.backup.cluster) != (kube.namespace, cluster):
         owner = f"{plan.backup.namespace}/{plan.backup.cluster}"
-        raise BadParameters(f"{backup} is a backup of {owner}, not of {cluster}. Omit `backup`, or use restore.")
+        raise BadParameters(f"{backup} is a backup of {owner}, not of {cluster}. Omit `backup`, or run `restore`.")
     return plan
 
 
@@ -306,7 +306,7 @@ def _locked(kube: Kube, cluster: str, workflow: str) -> Iterator[None]:
         with hold_lock(kube, cluster, workflow, NAME):
             yield
     finally:
-        # Releasing the lock removes the journal entry. Add it again, so that `reap` can still clean up.
+        # Releasing the lock also removed the run's journal entry. Add it again, because `reap` needs it to clean up.
         _record(kube, cluster, workflow)
 
 

@@ -90,7 +90,7 @@ class TemporaryDump:
             self.bucket.delete(self.prefix + MANIFEST)
             delete_objects(self.bucket, keys)
             log("files-removed", prefix=self.prefix, files=len(keys))
-        # `write_dump` leaves this object behind if an encrypted dump is interrupted.
+        # Also delete the S3 object that `write_dump` leaves behind if an encrypted dump is interrupted.
         self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")
         for upload in list_uploads(self.bucket, self.prefix):
             abort_upload(self.bucket, upload)

@@ -22,7 +22,8 @@ _DEFAULT_TEMPLATE = "{service}.{namespace}.svc.{domain}"
 def choose_secrets(kube: Kube, spec: dict[str, Any], source: str, cluster: str) -> None:
     """Set the TLS Secret names in `spec`.
 
-    If the copy has a new name, existing Secrets with the operator's default names for `cluster` replace the source's.
+    The source's Secrets are used by default. If `cluster` has a different name than the source, and Secrets with the
+    operator's default names (such as `CLUSTER-tls`) exist for it, those Secrets are used instead.
     """
     server = spec.get("tlsSecretName") or f"{source}-tls"
     authority = spec.get("tlsCASecretName") or f"{source}-ca"

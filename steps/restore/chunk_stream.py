@@ -127,7 +127,7 @@ class RowBatches:
         if not self._ready and not self._last:
             block, self._rest = self._rest or self._block(), b""
             if self.size + len(block) >= self._limit:
-                # Rows can span many blocks. If the batch's last row does not end here, return the whole block.
+                # A row can span several blocks. Return the whole block unless the batch's last row ends inside it.
                 end = self._end(block)
                 self._last = end > 0 or not block
                 block, self._rest = (block[:end], block[end:]) if end else (block, b"")

@@ -21,7 +21,7 @@ from steps.restore.unlogged import purge_binary_logs
 from steps.s3.bucket import Bucket
 
 MIN_BYTES, MIN_TRANSACTIONS = 1 << 30, 500_000
-"""Minimum data size and transaction count for cloning. If both are lower, replication is expected to be faster.
+"""Thresholds for cloning new servers, in bytes and transactions. Below both, replication is expected to be faster.
 
 Oracle's operator (9.1.0-2.2.2) takes over two minutes to add two clones of even a tiny server. It checks new pods every
 30 s and joins them one at a time, and each server restarts after its clone.
@@ -31,7 +31,7 @@ JOIN_SECONDS = 900.0
 RECHECK_SECONDS = 1.0
 """Interval between checks that the cluster still has one server.
 
-It is shorter than the time that a new server needs to start and clone.
+A new server takes longer than this to start and clone, so it is detected before its clone completes.
 """
 
 
@@ -65,9 +65,10 @@ class LoneServer:
         self._alone = self._has_one_server() and not self._has_recovery_point(bucket)
 
     def is_alone(self) -> bool:
-        """Return whether rows may still skip the binary log.
+        """Return whether rows may still be loaded without binary logging.
 
-        That is the case if every check so far has found a single server whose binary log is not needed.
+        That is the case if the binary log is not needed for recovery, and the cluster has had only one server at every
+        check so far.
         """
         with self._lock:
             if self._alone and (now := time.monotonic()) >= self._checked + RECHECK_SECONDS:

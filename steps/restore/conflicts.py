@@ -26,11 +26,11 @@ from steps.restore.replay_settings import replay_relaxed
 from steps.restore.rows import Target
 
 _DATA_ERRORS = frozenset(
-    {1032, 1048, 1062, 1138, 1264, 1265, 1406, 1451, 1452, 1526, 3819, 13146}  # rows and constraints
-    | {1050, 1051, 1054, 1060, 1061, 1068, 1072, 1091, 1146, 1356, 3822}  # definitions
-    | {1506, 1553, 1701, 1822, 1824, 1826, 3730, 3734, 3780}  # foreign keys
-    | {1481, 1493, 1503, 1507, 1517, 1737}  # partitions
-    | {1304, 1305, 1359, 1360, 1396, 1410, 1537, 1539}  # programs and accounts
+    {1032, 1048, 1062, 1138, 1264, 1265, 1406, 1451, 1452, 1526, 3819, 13146}  # Invalid, missing or duplicate rows.
+    | {1050, 1051, 1054, 1060, 1061, 1068, 1072, 1091, 1146, 1356, 3822}  # Table and view definition errors.
+    | {1506, 1553, 1701, 1822, 1824, 1826, 3730, 3734, 3780}  # Foreign key definition errors.
+    | {1481, 1493, 1503, 1507, 1517, 1737}  # Partitioning errors.
+    | {1304, 1305, 1359, 1360, 1396, 1410, 1537, 1539}  # Errors about stored programs and accounts.
 )
 """Applier errors that a skipped transaction or an excluded table can cause.
 
@@ -59,16 +59,16 @@ def replay_around_conflicts(
 
     `script` is the result of `foresee`, or None if this run did not call it.
 
-    Some conflicts show up only during the replay, because they depend on the rows in the server. An example is a key
-    that is inserted again after a skipped TRUNCATE. If conflicts are accepted, the table is reported and the replay
-    continues.
+    Some conflicts show up only during the replay, because they depend on the rows in the server. For example, if a
+    TRUNCATE is skipped, a later INSERT can fail with a duplicate key. With `accept_missing`, the affected table is
+    reported and the replay continues.
 
     Returns:
-        The transactions that were withheld, and the objects that differ from the source.
+        The transactions that were withheld from the server, and the objects that differ from the source.
     """
     copy = read_copy(connection, target.credentials.user)
     if script is None or copy.missing or copy.fold_case:
-        # Accept the extra conflicts that an incomplete load causes, because the run will fail at the end anyway.
+        # If the load left objects missing, accept conflicts, because the run reports a failure at the end anyway.
         script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
     # Save the skipped GTIDs before the replay, so that a later run cannot apply them out of order.
     state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)

@@ -56,8 +56,8 @@ from steps.s3.bucket import Bucket
     "--drills",
     type=click.Choice(["allowed", "forbidden", KEEP]),
     default=KEEP,
-    help="Whether drills may inject faults. Use keep to copy the value from the source cluster, except that "
-    "drills are then forbidden in production.",
+    help="Whether drills may inject faults. With keep, the value is copied from the source cluster, unless the "
+    "new cluster is a production cluster. In that case, drills are forbidden.",
 )
 def create_copy(
     namespace: str,

@@ -80,5 +80,5 @@ def resumed_copy(existing: Object, wanted: ClusterRequest) -> Deployment:
     """
     copy = earlier_copy(existing)
     applied = settings_of(my_cnf(wanted.mycnf)).items() <= settings_of(copy.spec.get("mycnf", "")).items()
-    # Omit `mycnf` if the cluster already has these settings. Otherwise pass it on, and deploy-cluster will refuse it.
+    # Pass `mycnf` on only if it differs from the cluster's settings, so that deploy-cluster refuses the change.
     return Deployment(replace(sized_like(copy, wanted), mycnf="" if applied else wanted.mycnf))

@@ -3,11 +3,11 @@
 Replaced tables are moved to a separate schema (``shop`` to ``shop__before_1a2b3c4d``) with one atomic RENAME TABLE, so
 their rows are never copied or put at risk. MySQL cannot move triggers, views, events, libraries or routines between
 schemas. These objects are dropped, and their definitions and grants are saved in ``tiphys.restore_aside``. Foreign keys
-from moved tables to remaining tables are handled the same way, because the old rows would otherwise block changes to
-live rows.
+from moved tables to live tables are also dropped and saved, because the old rows would otherwise block changes to live
+rows.
 
-MySQL stores table grants by table name, so they apply to the restored tables. Only administrators can read the old
-tables.
+MySQL stores table grants by table name, so existing grants apply to the restored tables. Only administrators can read
+the old tables.
 
 `displace` and `rollback` are used only for restores that an older release started.
 """
@@ -42,14 +42,15 @@ _NAME = re.compile(r"`(?:[^`]|``)*`")
 
 
 class Move(NamedTuple):
-    """An existing object that a restore moves or drops.
+    """An existing object that a restore moves or drops, with the SQL to remove it and to recreate it.
 
     Attributes:
-        kind: schema, event, trigger, key, place-holder (for a view that other views may use), view, function,
-            procedure, library, grant (on a routine or library), table, check, rows (see `old_rows`), or child-key and
-            lost-key (see `swap_children`).
-        name: The object's name. For a key or check, a JSON list of table and name. For a grant, a JSON list of routine
-            type, routine name, user and host. For a schema, the schema that receives its old tables.
+        kind: The type of object: `schema`, `table`, `view`, `trigger`, `event`, `function`, `procedure`, `library`,
+            `check`, `key` (a foreign key), `grant` (on a routine or library) or `place-holder` (a temporary substitute
+            for a view). `old_rows` also uses the kind `rows`, and `swap_children` uses `child-key` and `lost-key`.
+        name: The object's name. For a foreign key or CHECK constraint, this is the JSON list `[table, name]`. For a
+            grant, it is `[routine type, routine name, user, host]`. For a schema, it is the name of the schema that the
+            old tables are moved to.
         away: SQL that moves or drops the object. Empty for tables, which are all renamed in one statement.
         back: SQL that recreates the object, in the format of a dump file.
     """
@@ -72,7 +73,7 @@ class DisplacedTables:
 
     @property
     def schemas(self) -> dict[str, str]:
-        """A map from each live schema to the schema that receives its old tables."""
+        """A map from each live schema to the schema that its replaced tables are moved to."""
         return {move.schema: move.name for move in self.of("schema")}
 
 
@@ -130,9 +131,9 @@ def plan_moves(
 
 
 def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: bool = False) -> list[Move]:
-    """Return the foreign keys that point from a moved table to a table that stays.
+    """Return the foreign keys from tables in `moved` to tables outside it.
 
-    Raise Refused if a table that stays refers to a moved table, unless `keep_children` is true.
+    Raise Refused if there is a foreign key in the opposite direction, unless `keep_children` is true.
     """
     rows = query(
         connection,
@@ -152,7 +153,7 @@ def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: b
             created = str(query(connection, f"SHOW CREATE TABLE {quoted(schema)}.{quoted(table)}")[0][1])
             begin = f"CONSTRAINT {quoted(name)} FOREIGN KEY"
             line = next(text.strip().rstrip(",") for text in created.splitlines() if text.strip().startswith(begin))
-            # `back` starts with USE, because SHOW CREATE TABLE omits the schema of a parent in the same schema.
+            # Run USE before recreating the key, because SHOW CREATE TABLE may omit the parent table's schema.
             table_sql = f"{quoted(schema)}.{quoted(table)}"
             away = f"ALTER TABLE {table_sql} DROP FOREIGN KEY {quoted(name)}"
             back = f"USE {quoted(schema)};\nALTER TABLE {table_sql} ADD {line};\n"
@@ -224,7 +225,7 @@ def _triggers(connection: Any, header: ddl_writer.Header, tables: set[tuple[str,
 
 
 def read_displaced(connection: Any, restore: Restore) -> DisplacedTables:
-    """Return the objects that a restore has recorded for moving or dropping, whether or not that has happened yet."""
+    """Return the objects that a restore has recorded as replaced. They may not have been moved or dropped yet."""
     rows = query(
         connection,
         f"SELECT kind, schema_name, name, away, back FROM {SCHEMA}.restore_aside WHERE restore_id = %s ORDER BY number",
@@ -308,8 +309,8 @@ def _rename(tables: list[Move], old_schemas: dict[str, str], *, back: bool) -> s
 def nothing_displaced(connection: Any, aside: DisplacedTables) -> bool:
     """Return whether there are tables to replace and none has been moved yet.
 
-    In that case the live names still refer to the old tables, so a rollback must not drop them. It only has to recreate
-    the objects that are dropped before the tables are moved.
+    In that case the live names still refer to the old tables, so a rollback must not drop them. The rollback only has
+    to recreate objects such as triggers, which are dropped before the tables are moved.
     """
     old_schemas = aside.schemas
     tables = aside.of("table")
@@ -359,7 +360,7 @@ def rollback(target: Target, restore: Restore) -> None:
             if tables:
                 query(connection, _rename(tables, old_schemas, back=True))
         for move in [candidate for kind in _ROLLBACK_ORDER for candidate in aside.of(kind)]:
-            # Skip keys that an interrupted run has recreated, and grants whose routine or account is gone.
+            # Skip foreign keys that already exist, and grants whose routine or account no longer exists.
             if (move.kind == "key" and _exists(connection, move)) or (
                 move.kind == "grant" and not _exists(connection, move)
             ):

@@ -21,7 +21,8 @@ NAMED_KINDS = ("AUTHENTICATION", "FTPARSER")
 _IGNORED = ("group_replication", "clone", "auth_socket", "keyring", "validate_password", "log_sink", "log_filter")
 """Extensions whose names contain one of these strings are ignored.
 
-The operator installs Group Replication, clone and `auth_socket` itself. No SQL statement depends on the others.
+The operator installs Group Replication, clone and `auth_socket` itself. The keyring, password validation and logging
+extensions are not needed by any SQL statement.
 """
 
 
@@ -58,12 +59,15 @@ def installable(source: SourceSettings, target: SourceSettings) -> list[Extensio
 
 
 def has_extensions(plan: RestorePlan) -> bool:
-    """Return whether the source had plugins or components to install, which requires starting with one server."""
+    """Return whether the source had plugins or components that the restore may have to install.
+
+    They can be installed only while the new cluster has a single server.
+    """
     return bool(installable(plan.settings, SourceSettings()))
 
 
 def wanted(source: SourceSettings, target: SourceSettings) -> list[Extension]:
-    """Return the installable extensions that statements may depend on."""
+    """Return the source's extensions that the target lacks and that restored or replayed SQL may depend on."""
     return [
         extension for extension in installable(source, target) if extension.is_named or _lacking_names(source, target)
     ]
@@ -113,7 +117,7 @@ def unmet_needs(plan: RestorePlan, members: Sequence[SourceSettings], *, all_pos
 
     Args:
         members: The settings of each member.
-        all_possible: Also require installable extensions that only a replayed statement might use.
+        all_possible: Also require the extensions that the backup does not use, because a replayed statement might.
     """
     source, needs, fixes = plan.settings, set[str](), set[str]()
     for member in members:
@@ -124,7 +128,7 @@ def unmet_needs(plan: RestorePlan, members: Sequence[SourceSettings], *, all_pos
             if plugin.kind in NAMED_KINDS and name not in member.plugins
             if uses_plugin(plan, name) or (all_possible and any(extension.name == name for extension in candidates))
         }
-        # Ignore missing privileges that no extension could provide. A newer MySQL version has removed them.
+        # If no extension could provide a missing privilege, a newer MySQL version has removed it, so ignore it.
         providers = [extension for extension in candidates if not extension.is_named]
         lacking = set(source.privileges) - set(member.privileges) if providers else ()
         privileges = {name for name in lacking if all_possible or grants_privilege(plan, name)}

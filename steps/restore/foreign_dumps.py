@@ -37,8 +37,8 @@ BACKUP = Text(
 class ForeignSource(S3Source):
     """A dump that has no Tiphys manifest.
 
-    If such a dump contains a ``tiphys.json``, it is MySQL Shell's metadata for a schema named `tiphys`. `files`
-    therefore omits it.
+    MySQL Shell writes a file named ``tiphys.json`` if it dumps a schema named `tiphys`. `files` omits this file, so
+    that it is not mistaken for a manifest.
     """
 
     def files(self) -> Mapping[str, int]:

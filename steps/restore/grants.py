@@ -79,7 +79,8 @@ def split_grant(sql: str) -> dict[str, str]:
     """Split a GRANT on a table or routine into one statement per privilege and column.
 
     Returns:
-        A map from each statement to its quoted column name, or to an empty string if it has no column.
+        A map from each new statement to the quoted name of the column that it applies to. The name is empty if the
+        privilege is not limited to a column.
     """
     if not object_of_grant(sql):
         return {sql: ""}
@@ -119,7 +120,7 @@ def _has_wildcard(sql: str) -> bool:
 
 
 def _is_restored(sql: str, tables: set[tuple[str, str]]) -> bool:
-    """Return whether a grant is on one of the restored tables, in which case a failure to apply it is reported."""
+    """Return whether a grant is on one of the restored tables. Failures of such grants are reported."""
     return object_of_grant(sql) in tables
 
 

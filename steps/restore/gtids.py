@@ -48,7 +48,8 @@ def take_over(target: Target, gtid_set: str, most: int = MAX_TRANSACTIONS) -> st
     """Mark a backup's transactions as executed in the group.
 
     Returns:
-        "taken-over", or "too-many" if more than `most` transactions would be needed. In that case nothing is changed.
+        "taken-over" on success. If more than `most` empty transactions would have to be committed, nothing is changed
+        and the result is "too-many".
     """
     with target.session() as connection:
         unexecuted = str(query(connection, "SELECT GTID_SUBTRACT(%s, @@global.gtid_executed)", [gtid_set])[0][0])

@@ -1,11 +1,11 @@
 """Defers secondary indexes until the rows are loaded, because a sorted index build is faster than row-by-row inserts.
 
-The foreign keys that use a deferred index are deferred too. These indexes are created with the table:
+The foreign keys that use a deferred index are deferred too. The following indexes are never deferred:
 
 - Primary and unique keys. Group Replication requires one, and they detect duplicate rows.
 - The index of an AUTO_INCREMENT column, and indexes that foreign keys of other tables refer to.
-- Full-text indexes. Adding each one rebuilds the table on every member in turn. That took a fifth more server time
-  than maintaining them during the load (the group of bench/restore.py, 400,000 rows of twelve words).
+- Full-text indexes. Adding one later rebuilds the table on every member in turn. In a benchmark, that took 20% more
+  server time than maintaining the indexes during the load (bench/restore.py, 400,000 rows of twelve words each).
 
 The order of a table's indexes is preserved, because the optimizer picks the first of two equally good indexes.
 """

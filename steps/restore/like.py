@@ -21,7 +21,7 @@ LIKE_ANNOTATION = "tiphys.dev/like"
 SERVERS_ANNOTATION = "tiphys.dev/restore-servers"
 """Annotation with the number of servers that the cluster will have at the end of the restore.
 
-It is needed because the cluster starts with one server if the others are to be cloned.
+The spec may have a lower number, because a restore can start with one server and clone the others after the load.
 """
 
 like = option(
@@ -58,9 +58,10 @@ def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
     source = SourceSpec.parse(manifest.cluster_spec, backup)
     if not manifest.encryption and (access := excessive_access(source.spec)):
         raise Refused(
-            f"The spec in {backup} has {', '.join(access)}. This is accepted only from an encrypted backup, because "
-            "anyone who can write to the bucket can change an unencrypted one. Nothing was created. Create the "
-            "InnoDBCluster yourself and restore into it without create, or set like to an existing cluster."
+            f"The InnoDBCluster spec in {backup} has {', '.join(access)}, which could give its pods privileged access. "
+            "Such a spec is accepted only from an encrypted backup, because anyone who can write to the bucket can "
+            "change an unencrypted backup. Nothing was created. Create the InnoDBCluster yourself and restore into it "
+            "without create, or set like to an existing cluster."
         )
     return source
 

@@ -21,7 +21,7 @@ JOIN performance_schema.variables_info USING (variable_name) WHERE variable_name
 
 
 def restrictive_settings(kube: Kube, plan: RecoveryPlan) -> dict[str, str]:
-    """Return the `RESTRICTIVE` settings that are in effect on the source cluster.
+    """Return the source cluster's current settings that restrict account privileges (see `RESTRICTIVE`).
 
     Settings that were changed after the recovery target are omitted.
     """

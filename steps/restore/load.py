@@ -293,7 +293,7 @@ def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreO
     restore_id = uuid.uuid4().hex
     accounts = load_objects.missing_accounts(connection, plan)
     if accounts and (unrelated := sorted(others - {schema.name for schema in plan.schemas})):
-        # Skip the accounts, because their old passwords could give access to unrelated data in this cluster.
+        # Do not restore accounts, because their old passwords could give access to this cluster's other schemas.
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
         accounts = []
     return restore_state.begin_restore(
@@ -338,9 +338,9 @@ def _run_or_roll_back(
             raise type(error)(
                 f"{error} The replaced tables were not moved back ({locations}), because {reason}. To roll back "
                 f"manually, rename the restored tables of {state.scope} into another schema, RENAME the old tables "
-                f"back, and run the SQL in column `back` of {restore_state.SCHEMA}.restore_aside for restore "
-                f"{state.id}. Rows written since the restore began will then exist only in the tables that you "
-                "renamed away."
+                f"back, and run the SQL that is saved in {restore_state.SCHEMA}.restore_aside (column `back`) for "
+                f"restore {state.id}. Rows written since the restore began will then exist only in the tables that "
+                "you moved to the other schema."
             ) from error
         restore_state.save_value(connection, state, "failure", str(error))
         restore_state.enter_phase(connection, state, restore_state.ROLLING_BACK)

@@ -14,7 +14,7 @@ from steps.mysql.connection import quoted
 
 DECODERS = ("FROM_BASE64", "UNHEX", "STRING_TO_VECTOR")
 EMPTY_ENUMS = "@tiphys_empty"
-"""The user variable in which a `counting` statement counts empty ENUM values."""
+"""The user variable that counts the empty strings loaded into ENUM columns (see `LoadStatements.counting`)."""
 
 
 @dataclass(frozen=True)
@@ -23,9 +23,10 @@ class LoadStatements:
 
     Attributes:
         strict: The default statement. Any warning is treated as an error.
-        counting: A slower variant that counts empty strings loaded into ENUM columns that do not allow them. Each of
-            these causes one warning. Empty if the table has no such column.
-        computed: Columns and keys that the server computes. Warnings about them do not affect the backup's data.
+        counting: A slower variant that counts empty strings loaded into ENUM columns that do not allow them. Each such
+            string causes one warning. This attribute is empty if the table has no such column.
+        computed: Columns and keys that the server computes. A warning about one of them does not mean that a loaded
+            value was changed.
     """
 
     strict: str
@@ -46,7 +47,7 @@ def load_statement(table: layout.Table, counted: Collection[str] = (), times: Co
     """Return the LOAD DATA statement for a table's chunks.
 
     Args:
-        counted: Columns whose empty strings are counted in `EMPTY_ENUMS`.
+        counted: ENUM columns in which to count empty strings. The count is kept in the variable `EMPTY_ENUMS`.
         times: TIMESTAMP columns to mark as UTC. Needed if the session's time zone is not UTC.
     """
     if table.dialect != (known := layout.Table("", "", []).dialect):

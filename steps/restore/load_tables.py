@@ -37,7 +37,8 @@ def load_tables(
 ) -> RestorePlan:
     """Run the load phases that have not finished yet.
 
-    `phases` gives the names of four phases: creating tables, loading rows, adding indexes, and the next phase.
+    `phases` contains four phase names. The first three are for creating tables, loading rows and adding indexes. The
+    fourth is the phase that the restore enters afterwards.
 
     Returns:
         The plan without the tables that the server rejected.
@@ -76,7 +77,7 @@ def refuse_incomplete(connection: Any, state: Restore) -> None:
 
 
 def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:
-    """Count each table's rows, and raise StepError if a count differs from the rows loaded or from the backup."""
+    """Count each table's rows, and raise StepError unless the count matches both the load and the backup."""
     loaded_counts = {table.name: sum(loaded[chunk.file] for chunk in table.chunks) for table in tables}
     # Give each connection several tables, largest first, because connecting takes longer than counting a small table.
     largest = sorted(tables, key=lambda table: loaded_counts[table.name], reverse=True)

@@ -18,15 +18,15 @@ _BAD_INPUT = frozenset({1261, 1262, 1300, 1301, 1364, 1416, 3140, 3854})
 def is_from_expression(code: int, message: str, computed: Collection[str]) -> bool:
     """Return whether a LOAD DATA warning comes from one of the table's expressions rather than from a loaded value.
 
-    Expressions occur in generated columns, functional indexes, check constraints and partitioning. They can raise too
-    many different warnings to list, so this function recognizes the warnings about loaded values instead. Those either
-    mention a loaded column or have one of a few known codes.
+    Expressions occur in generated columns, functional indexes, check constraints and partitioning. The warnings that
+    they can raise are too varied to list. This function therefore recognizes warnings about loaded values, by column
+    name or warning code, and attributes all other warnings to expressions.
 
     Args:
         message: The English text of the warning.
-        computed: The table's `computed_parts`.
+        computed: The table's columns and keys that the server computes (see `computed_parts`).
     """
-    # A warning that mentions a user variable is about a loaded field, because table expressions cannot use variables.
+    # Table expressions cannot use user variables, so a warning that mentions one must be about a loaded value.
     if not computed or code in _ROW_SKIPPED or code in _BAD_INPUT or "(@`" in message:
         return False
     column = _COLUMN.fullmatch(message)

@@ -26,7 +26,7 @@ _TABLE = f"""CREATE TABLE IF NOT EXISTS {SCHEMA}.restore_missing (
     PRIMARY KEY (restore_id, kind, name)) ROW_FORMAT=DYNAMIC"""
 
 NOT_VITAL = ("histogram", "column")
-"""Kinds of objects that may fail to restore without blocking a replacement, because no rows are lost."""
+"""Kinds of missing objects that do not prevent replacing the live tables, because no rows are lost without them."""
 
 MOST_NAMES = 50
 """Maximum number of object names in an output parameter. The log has the complete list."""
@@ -34,7 +34,7 @@ MOST_NAMES = 50
 
 @dataclass(frozen=True, order=True)
 class MissingObject:
-    """An object that was not restored, or only partly.
+    """An object that was not restored, or was only partly restored.
 
     Attributes:
         kind: table, rows, column, index, histogram, view, function, procedure, library, trigger, event, account or
@@ -65,7 +65,7 @@ class MissingObjects:
         query(connection, _TABLE)
 
     def add(self, kind: str, name: str, reason: str) -> None:
-        """Log a missing object and record it in the cluster. Only the record can contain row values."""
+        """Log a missing object and record it in the cluster. Row values are removed from the logged reason."""
         for staging in sorted(self._live_names, key=len, reverse=True):
             name = name.replace(staging, self._live_names[staging])
             reason = reason.replace(staging, self._live_names[staging])

@@ -64,7 +64,7 @@ def create_tables(
 def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
     """Create the libraries, routines, views and triggers, replacing any that exist."""
     whole = [schema for schema in plan.schemas if not schema.partial]
-    # Libraries come first, because a routine can depend on a library in any schema.
+    # Create all libraries first, because a routine can depend on a library in any schema.
     for schema in whole:
         query(connection, f"USE {quoted(schema.name)}")
         libraries = (s for s in statements(schema.ddl) if s.kind == "library")
@@ -90,12 +90,12 @@ def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) ->
     def create(schema: str, view: ViewPlan, sql: str, recorder: MissingObjects | None) -> None:
         query(connection, f"USE {quoted(schema)}")
         if not run_statements(connection, f"view {view.name}", statements(sql), recorder, ("view", view.name)):
-            # Drop the placeholder, which could be mistaken for the real view.
+            # The view was rejected. Drop its placeholder, which could be mistaken for the real view.
             query(connection, f"DROP VIEW IF EXISTS {quoted(view.name.removeprefix(f'{schema}.'))}")
 
     query(connection, f"SET SESSION sql_mode = '{VIEW_SQL_MODE}'")
     views, refused = dependents_first(plan.schemas), []
-    # Placeholders come first, because a view can depend on a view in any schema.
+    # Create placeholders for all views first, because a view can depend on a view in any schema.
     for schema, view in views:
         create(schema, view, view.before, missing)
     for schema, view in views:
@@ -104,7 +104,7 @@ def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) ->
         except StepError:
             refused.append((schema, view))
     # Retry the rejected views now that the views they use exist.
-    # A placeholder is not always enough, because it is not updatable and has only integer columns.
+    # Some views cannot be created on top of a placeholder, which is not updatable and has only integer columns.
     for schema, view in reversed(refused):
         create(schema, view, view.ddl, missing)
 
@@ -121,7 +121,7 @@ def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]
     found: dict[tuple[str, str], None] = {}
 
     def visit(key: tuple[str, str], path: frozenset[tuple[str, str]]) -> None:
-        # Visit dependent views first. Dependencies are guessed from names, so `path` guards against false cycles.
+        # Visit dependent views first. Dependencies are guessed from names and may form a cycle, which `path` detects.
         for other, view in views.items():
             named = quoted(key[1]) in view.ddl and (other[0] == key[0] or quoted(key[0]) in view.ddl)
             if named and other not in found and other not in path:
@@ -198,7 +198,8 @@ def run_statements(
         connection: A session from `Target.session`.
         what: A description of the statements, for error messages.
         missing: Records rejected objects, so that the remaining statements can run. If None, the first error is raised.
-        thing: Kind and name of the one object that the statements create. If None, each statement names its object.
+        thing: Kind and name of the one object that the statements create. If None, they are determined separately for
+            each statement.
         secret: Report only error numbers, because the server's message could quote a password hash.
 
     Raises:

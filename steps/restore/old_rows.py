@@ -12,9 +12,9 @@ from steps.restore.missing import MOST_NAMES
 from steps.restore.staging import ForeignKey, Name, qualified
 
 KIND = "rows"
-"""The value of the `kind` column for rows of ``restore_aside`` that hold the result of a table comparison.
+"""The `kind` under which the result of a table comparison is stored in the table ``restore_aside``.
 
-In these rows, `name` holds a summary, and `back` holds a query that selects the differing rows.
+In such a row, the column `name` contains a summary, and the column `back` contains a query for the differing rows.
 """
 
 
@@ -78,7 +78,7 @@ def _compare_by_key(
     connection: Any, old: Name, new: Name, key: list[str], common: list[str], integers: set[str]
 ) -> tuple[str, str]:
     joined, absent, same = comparison_sql(old, new, key, common)
-    # Other key values may be confidential, so only integers are shown.
+    # Show key values only if they are integers, because keys of other types may contain confidential data.
     shown = f"IF({absent}, o.{key[0]}, NULL)" if len(key) == 1 and key[0] in integers else "NULL"
     only, changed, first, last = query(
         connection, f"SELECT SUM({absent}), SUM(NOT ({absent} OR {same})), MIN({shown}), MAX({shown}) {joined}"
@@ -112,9 +112,10 @@ def log_orphans(connection: Any, outward: Mapping[Name, Sequence[ForeignKey]]) -
 
 
 def count_orphans(connection: Any, table: Name, key: ForeignKey) -> tuple[int | str, str]:
-    """Count and log the rows that violate a foreign key. Return the count and a query that selects those rows.
+    """Count the rows that violate a foreign key, and log the count.
 
-    If the server cannot count the rows, a message with the reason is returned instead of the count.
+    Return the count and a query that selects those rows. If the server cannot count them, an error message is returned
+    in place of the count.
     """
     import mysql.connector
 

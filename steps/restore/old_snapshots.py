@@ -32,7 +32,7 @@ _OPEN = (
 
 
 def outlast_snapshots(target: Target, tables: Sequence[TablePlan], load_seconds: float) -> None:
-    """Wait for the transactions whose snapshots could show the staged tables half loaded.
+    """Wait until the transactions that could see the staged tables in a half-loaded state have ended.
 
     If they do not end in time, rebuild the tables, which makes them unreadable from those snapshots.
     """
@@ -41,7 +41,7 @@ def outlast_snapshots(target: Target, tables: Sequence[TablePlan], load_seconds:
         return
     with target.session() as connection:
         gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-    # Wait as long as the load took, because a rebuild would take about the same time.
+    # Base the timeout on the load time, because rebuilding the tables instead of waiting takes about as long.
     deadline = now() + max(MIN_WAIT_SECONDS, load_seconds)
     hosts = [target.host, *target.others]
     with ThreadPoolExecutor(len(hosts)) as pool:

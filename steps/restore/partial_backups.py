@@ -13,7 +13,7 @@ from steps.s3.bucket import Bucket
 
 
 def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
-    """Return a cluster's newest backup, preferring a more complete backup if one has exactly the same GTID set."""
+    """Return a cluster's newest backup, or an older one that has the same GTID set and includes more data."""
     newest = backups[0]
     same = [
         candidate
@@ -23,7 +23,7 @@ def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
         and candidate.gtid_executed
         and gtids_of(candidate) == gtids_of(newest)
     ]
-    if same:  # Ignore candidates across a history fork, where the same GTID can mean different transactions.
+    if same:  # Ignore backups from before a fork in the GTID history. Their GTIDs may mean other transactions.
         forks = [candidate.history.ended_by for candidate in archives_of(bucket, newest.namespace, newest.cluster)]
         same = [
             candidate

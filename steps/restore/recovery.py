@@ -36,8 +36,9 @@ from steps.restore.settings_plan import with_variables
 SETTINGS: Mapping[str, str | int] = {"event_scheduler": "OFF", "replica_parallel_workers": 32}
 """Server settings for the duration of a recovery.
 
-Scheduled events must not run, because the archive already contains their changes. A high number of applier workers
-speeds up the replay, because workers mostly wait for the disk and the group, and their commits are batched.
+Scheduled events must not run, because the archive already contains their changes. The number of applier workers is high
+because each worker mostly waits for the disk and the group. With more workers, more commits are batched together, which
+speeds up the replay.
 """
 
 
@@ -55,7 +56,8 @@ def recover(
     """Recover an empty cluster to the plan's target, or resume its unfinished recovery.
 
     `later_settings` are the settings that changed on the source between the backup and the target (see `live_source`).
-    With `accept_missing`, conflicts with skipped transactions or excluded tables are listed in the outputs.
+    Skipping transactions or excluding tables can cause conflicts with later transactions. With `accept_missing`, these
+    conflicts are listed in the outputs instead of stopping the recovery.
 
     Raises:
         Refused: The cluster is not empty, is incompatible or is past the target, or the plan has conflicts.

@@ -92,12 +92,13 @@ def find_plan(
 
     Args:
         cluster: The cluster that ``latest`` refers to.
-        kube: Used to check whether the source cluster was recreated or has forked.
+        kube: Used to check whether the source cluster was recreated, or has diverged from its binlog archive.
         into: The name of the cluster to recover into.
         physical: The names of the physical backups that may be used.
 
     Raises:
-        StepError: The backup does not exist, or the archive does not lead from it to the target.
+        StepError: The backup does not exist, or the binlog archive does not cover the range from the backup to the
+            target.
     """
     catalog = read_catalog(bucket, leftovers=False)
     if backup in catalog.unreadable:
@@ -118,7 +119,7 @@ def find_plan(
     created = parse_time(source["metadata"]["creationTimestamp"]) if source else None
     ignored = None
     if created and into == cluster and (earlier := [item for item in backups if item.begin < created]):
-        # The target reuses the source's name but is empty or incomplete, so ignore its own backups and binlogs.
+        # The target was recreated under the source's name. Use only the backups and binlogs of the earlier cluster.
         backups, ignored, created = earlier, created, None
     for _ in poll(ARCHIVER_SECONDS, interval=1):
         archives = [item for item in archives_of(bucket, namespace, cluster) if not item.history.is_of_cluster(ignored)]

@@ -39,11 +39,11 @@ from steps.restore.swap_triggers import Trigger
 class Hooks:
     """Callbacks through which `recover-table` extends a restore.
 
-    Passing hooks also changes two things. The swap preserves foreign keys that point from other tables to the replaced
-    tables, and comparing the old tables is left to the caller.
+    If hooks are passed, the swap also preserves foreign keys from other tables to the replaced tables. In addition, the
+    restore does not compare the old tables with the new ones, but leaves that to the caller.
 
     Attributes:
-        check: Called when all tables are loaded and none is in use yet. It raises StepError to reject them.
+        check: Called after all tables are loaded and before the swap. It can raise StepError to prevent the swap.
         lock: Called before a run first changes a live table.
     """
 
@@ -72,7 +72,7 @@ def replace_tables(
 
     Raises:
         StepError: The restore failed. The message says whether the tables were replaced.
-        Temporary: Nothing is discarded, and the next attempt continues.
+        Temporary: The staged tables are kept, and the next attempt resumes the restore.
     """
     names = TemporaryNames(state)
     missing = MissingObjects(connection, state, live_names={staging: live for live, staging in names.schemas.items()})
@@ -204,7 +204,7 @@ def discard(connection: Any, target: Target, state: Restore) -> None:
 
 
 def _drop_temporary_objects(connection: Any, state: Restore) -> None:
-    """Drop unused new tables, replaced views, the marker table and the staging schemas, but never the old tables."""
+    """Drop a restore's staging schemas and its temporary tables and views. The replaced tables are never dropped."""
     names = TemporaryNames(state)
     catalog = read_catalog(connection, names.schemas)
     for table in sorted(name for name in catalog.tables if name[1].startswith(f"{names.prefix}new_")):

@@ -32,7 +32,7 @@ _STRICT_MODE_ERRORS = (1031, 1118, 1478)
 
 
 def source_values(connection: Any, plan: RestorePlan) -> dict[str, str]:
-    """Return the source's value of each variable that affects statement results and has a different value here."""
+    """Return the source's settings that affect statement results and that differ from this server's settings."""
     return differences(plan.settings.variables, read_settings(connection).variables, RESULTS)
 
 

@@ -32,7 +32,7 @@ The value is well below the group's transaction size limit, because binlog event
 """
 
 MIN_TRANSACTION_BYTES = 64 * 1024
-"""Smallest size to which a rejected transaction is reduced. Below this, size cannot be the reason for rejection."""
+"""Minimum transaction size for retries. If a transaction this small is rejected, its size is not the cause."""
 
 SQL_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
 """SQL mode that accepts any stored value, including zero or invalid dates and 0 in AUTO_INCREMENT columns."""
@@ -54,7 +54,8 @@ class Target:
     Attributes:
         credentials: An administrator account.
         others: Addresses of the other members, for changes that do not replicate.
-        is_alone: Returns whether rows may skip the binary log because all other members will clone this server later.
+        is_alone: Returns whether rows may be loaded without binary logging. That is safe only if all other members will
+            be cloned from this server after the load.
     """
 
     host: str
@@ -65,7 +66,7 @@ class Target:
 
     @contextmanager
     def session(self, patience: float = 900) -> Iterator[Any]:
-        """Open a session for loading a dump, with no foreign key checks, UTC times and no restrictions on tables.
+        """Open a session for loading a dump. It uses UTC, skips foreign key checks and relaxes table requirements.
 
         Args:
             patience: Timeout for one statement, in seconds.
@@ -78,12 +79,12 @@ class Target:
                 f"SET SESSION foreign_key_checks=0, time_zone='+00:00', sql_mode='{SQL_MODE}',"
                 " innodb_lock_wait_timeout=120, sql_require_primary_key=0, sql_generate_invisible_primary_key=0,"
                 " net_read_timeout=900, net_write_timeout=900,"
-                # Override server-wide client defaults, which could hide existing objects from the restore.
+                # Override the server's global limits for clients, which could hide existing objects from queries.
                 f" {NO_CLIENT_LIMITS}, explicit_defaults_for_timestamp=ON, sql_quote_show_create=ON,"
                 # Turn strict mode off to accept tables that were created by older releases or with other settings.
                 f" innodb_strict_mode=OFF, lc_messages='en_US', max_error_count={_MAX_WARNINGS}",
             )
-            # This variable was added in MySQL 8.4.
+            # Check that the variable exists before setting it, because it was added in MySQL 8.4.
             if query(connection, "SHOW VARIABLES LIKE 'restrict_fk_on_non_standard_key'"):
                 query(connection, "SET SESSION restrict_fk_on_non_standard_key=OFF")
             yield connection
@@ -114,7 +115,7 @@ def load_rows(
     """
     with target.session() as connection:
         plan = with_known_time_zones(connection, plan, missing)
-    # Key the tables by their names in the backup, as chunks do. The load itself may target a staging schema.
+    # Chunks refer to tables by their names in the backup, so use those names here instead of the staging names.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
     statements = {name: load_statements_for(table) for name, table in filled.items()}
     zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
@@ -212,7 +213,7 @@ def load_chunk(
         DamagedChunk: The chunk does not match the dump's metadata. No further rows of it are committed.
         StepError: The server could not store the rows unchanged.
     """
-    # ALLOW_INVALID_DATES changes how expressions convert text, so try tables with expressions without it first.
+    # If the table has expressions, first try without ALLOW_INVALID_DATES, which can change their results.
     mode = "NO_AUTO_VALUE_ON_ZERO" if statement.computed else SQL_MODE
     while True:
         logged = not is_alone()
@@ -317,9 +318,10 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
             if counted and warning_count >= _MAX_WARNINGS:
                 query(connection, "ROLLBACK")
                 raise _TooLarge
-            # Accept the batch only if the number of remaining warnings equals the number of empty ENUM values.
-            # This also catches unrelated warnings that SHOW WARNINGS omits.
-            others = len(warnings) - len(truncated)  # Deprecation warnings and notes come first, so none is omitted.
+            # Each empty ENUM value causes one warning, so require exactly as many warnings as empty values.
+            # Comparing counts also detects unrelated warnings that a truncated SHOW WARNINGS does not list.
+            # Do not count notes and deprecation warnings. They come first, so SHOW WARNINGS lists them all.
+            others = len(warnings) - len(truncated)
             if counted and warning_count - others == int(query(connection, f"SELECT {EMPTY_ENUMS}")[0][0]):
                 return rows
         if messages:

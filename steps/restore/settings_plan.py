@@ -26,13 +26,13 @@ _COLUMN = re.compile(r"^  `", re.MULTILINE)
 def differences(source: Mapping[str, str], target: Mapping[str, str], names: Iterable[str]) -> dict[str, str]:
     """Return the source's settings that differ on the target.
 
-    A setting that is a limit is included only if the target's value is stricter.
+    A limit such as `max_allowed_packet` is included only if it is stricter on the target.
     """
 
     def is_needed(name: str) -> bool:
         if same_value(source[name], target[name]):
             return False
-        # A smaller page size may not fit the rows, and a page size above 16 KiB does not support compression.
+        # Keep the source's page size if the target's is smaller (rows may not fit) or over 16 KiB (no compression).
         if name == "innodb_page_size":
             return int(source[name]) > _bytes(target[name]) or _bytes(target[name]) > int(DEFAULTS[name])
         if name in ("max_allowed_packet", TRANSACTION_LIMIT):
@@ -61,7 +61,7 @@ def startup_conflicts(plan: RestorePlan, target: Mapping[str, str], *, replay: b
     """Return a refusal reason for each conflict between the backup and the target's startup-only settings."""
     source, reasons = plan.settings.variables, []
     initial = differences(source, target, INITIAL)
-    # Be more lenient for a partial restore, which is how users move data to a server with different settings.
+    # Allow most differences in a partial restore, so that users can move data to a server with other settings.
     if not plan.whole:
         folds = target.get("lower_case_table_names") == "1" and any(t.name != t.name.lower() for t in plan.tables)
         initial = {name: value for name, value in initial.items() if name == "lower_case_table_names" and folds}
@@ -87,7 +87,7 @@ def may_need_lenient_mode(plan: RestorePlan, *, replay: bool) -> bool:
     is any table that a replay creates.
     """
     source = plan.settings.variables
-    # Count the columns that always fit: a row can use half a page, and a column takes under 800 bytes of it.
+    # Compute how many columns always fit in a row. A row can use half a page, and each column needs under 800 bytes.
     safe_columns = min(int(source.get("innodb_page_size", 16384)), 16384) // 2 // 800 - 1
     return source.get("innodb_strict_mode") == "OFF" and (
         replay or any(_STORAGE_OPTION.search(t.ddl) or len(_COLUMN.findall(t.ddl)) > safe_columns for t in plan.tables)
@@ -109,12 +109,12 @@ def settings_to_deploy(plan: RestorePlan, given: str, existing: Object | None, *
 
 
 def new_cluster_settings(plan: RestorePlan, given: str, *, replay: bool, copied: str = "") -> str:
-    """Return the `mycnf` parameter of a new cluster: the `given` settings, completed with the source's settings.
+    """Return the `mycnf` parameter for a new cluster, by adding the source's settings to the `given` ones.
 
     `partial_revokes` is omitted, because the restore enables it after the operator has created its accounts.
 
     Args:
-        copied: The option file that the cluster gets through `like`. Its settings count as given.
+        copied: The option file that `like` copies from another cluster. Its settings are treated like those in `given`.
 
     Raises:
         BadParameters: `given` is not valid.

@@ -20,10 +20,10 @@ MAX_PAUSE_SECONDS = 5.0
 PATIENCE_SECONDS = 300.0
 
 IDLE_SECONDS = 20
-"""Idle time after which the server closes the session, so that its table locks are released if the node is lost."""
+"""Idle timeout of the locking session. It makes the server release the table locks if the step's node fails."""
 
 _SESSION_LOCK = f"{LOCK}.swap"
-"""A named lock that makes a new session wait for any statement that a killed run left running."""
+"""A user-level lock that each session holds, so that a new run waits for the last statement of a killed run."""
 
 _LOCK_ERRORS = (1205, 1213)
 
@@ -71,7 +71,7 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[A
 def lock_tables(connection: Any, tables: Collection[Name]) -> None:
     """Take write locks on the given tables. MySQL also locks the tables that their triggers use."""
     # Turn the binary log off, or locking MyISAM and InnoDB tables together would violate GTID consistency (error 1785).
-    # This does not affect replication, because LOCK TABLES is never logged.
+    # Turning the binary log off here does not affect replication, because LOCK TABLES is never logged.
     query(connection, "SET sql_log_bin = 0")
     query(connection, f"LOCK TABLES {', '.join(f'{qualified(table)} WRITE' for table in tables)}")
     query(connection, "SET sql_log_bin = 1")

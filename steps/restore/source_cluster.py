@@ -28,7 +28,9 @@ def find_source(kube: Kube | None, backup: Backup) -> Object | None:
 
 
 def check_not_forked(kube: Kube, source: Object, extent: Extent, backups: Sequence[Backup]) -> None:
-    """Check for a binlog history fork that the archiver has not recorded yet. An unreachable source is ignored.
+    """Check that the source cluster has not diverged from its binlog archive.
+
+    The archiver may not have recorded a recent divergence yet. The check is skipped if the source is unreachable.
 
     Raises:
         Refused: The source cluster's transactions have diverged from the archive.
@@ -48,7 +50,7 @@ def check_not_forked(kube: Kube, source: Object, extent: Extent, backups: Sequen
 
 
 def warn_if_stale(extent: Extent) -> None:
-    """Log where an archive ends if its archiver has stopped."""
+    """If the archiver has stopped or is lagging, log a warning with the time at which the archive ends."""
     status = binlog_status(extent, [], datetime.now(UTC))
     if status.problem or status.lag > status.max_lag + LAG_TOLERANCE:
         log(

@@ -49,7 +49,7 @@ class TemporaryNames:
     def schemas(self) -> dict[str, str]:
         """Staging schema names, keyed by live schema.
 
-        They do not start with the live name, so that a wildcard grant such as ``shop%`` does not match them.
+        They do not start with the live schema's name, so that a wildcard grant such as ``shop%`` does not cover them.
         """
         scope = self.restore.scope
         live = sorted(scope.schemas | {schema for schema, _ in scope.tables})
@@ -83,7 +83,7 @@ class ForeignKey:
     actions: str
 
     def __str__(self) -> str:
-        """Return the definition for CREATE TABLE or ALTER TABLE."""
+        """Return the foreign key's definition, for use in CREATE TABLE or ALTER TABLE."""
         return (
             f"CONSTRAINT {quoted(self.name)} FOREIGN KEY ({', '.join(map(quoted, self.columns))})"
             f" REFERENCES {qualified(self.parent)} ({', '.join(map(quoted, self.parent_columns))}){self.actions}"
@@ -135,7 +135,7 @@ def staged_plan(plan: RestorePlan, names: TemporaryNames) -> RestorePlan:
 
 
 def relocated_plan(plan: RestorePlan, staging_schemas: Mapping[str, str]) -> RestorePlan:
-    """Return a plan like that of `staged_plan`, using `staging_schemas` to map each schema to its new name."""
+    """Do the same as `staged_plan`, but take the new name of each schema from `staging_schemas`."""
     loaded = {live_name(table) for table in plan.tables}
     whole = {schema.name: staging_schemas[schema.name] for schema in plan.schemas if not schema.partial}
     views = {(s.name, view.name.removeprefix(f"{s.name}.")) for s in plan.schemas for view in s.views}
@@ -176,7 +176,8 @@ def _staged_view(
 ) -> str:
     """Rewrite the qualified names in a view definition to refer to the staging schemas.
 
-    A two-part name is treated as a column unless its position in the statement shows otherwise.
+    A name such as `a.b` is assumed to mean `table.column` and is left unchanged, unless the surrounding SQL shows that
+    it refers to a table or function.
     """
 
     def redirect(found: re.Match[str]) -> str:

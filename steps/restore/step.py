@@ -56,7 +56,7 @@ PRIMARY_SECONDS = 120.0
     "--create",
     type=click.BOOL,
     default=False,
-    help="Deploy the cluster first, with the parameters of deploy-cluster. It must contain no other data.",
+    help="Deploy the cluster first, with the parameters of deploy-cluster. The cluster must contain no other data.",
 )
 @request.schemas
 @request.tables
@@ -241,11 +241,11 @@ def on_primary(
             if not attempts_left:
                 raise
             log("restore-interrupted", attempts_left=attempts_left, reason=str(error))
-    raise AssertionError("the last attempt raises or returns")
+    raise AssertionError("unreachable: the last attempt always returns or raises")
 
 
 def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds: float = PRIMARY_SECONDS) -> str:
-    """Wait until the majority reports a primary that accepts writes, and return its address.
+    """Wait until a majority of members reports a primary that accepts writes, and return its address.
 
     While waiting, remove leftover replication channels that keep servers from rejoining after an interrupted replay.
 

@@ -1,9 +1,9 @@
-"""Recovers servers that restarted during a replay and that the operator cannot return to their group.
+"""Helps servers rejoin their group if they restarted during a binlog replay and the operator cannot rejoin them.
 
-A replication channel survives a restart. MySQL Shell neither reboots a group from a server with an unknown channel nor
-rejoins that server, even if the channel is stopped (``validate_async_channels``). Oracle's operator then waits for the
-next change of the pod (``on_pod_event`` in 9.1.0-2.2.2). This module therefore removes the channel and then annotates
-the pod.
+The replay's replication channel survives a restart. While a server has this channel, even if it is stopped, MySQL Shell
+refuses to rejoin the server or to reboot the group from it (``validate_async_channels``). Oracle's operator does not
+try again until the pod changes (``on_pod_event`` in 9.1.0-2.2.2). This module therefore removes the channel, and then
+annotates the pod to make the operator retry.
 """
 
 from __future__ import annotations

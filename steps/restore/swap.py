@@ -35,10 +35,11 @@ class Swap:
     """The table swap of one restore.
 
     Args:
-        state_connection: A separate session for the state tables, which the locking session cannot use.
+        state_connection: A separate session for the restore's state tables, which are not accessible under LOCK TABLES.
         plan: The staged tables, with their live names.
         triggers: The triggers of those tables.
-        keep_children: Point the foreign keys of other tables at the new tables, instead of refusing such keys.
+        keep_children: If other tables have foreign keys to the replaced tables, point those keys at the new tables
+            instead of refusing the swap.
     """
 
     def __init__(
@@ -83,7 +84,7 @@ class Swap:
         lock_tables(connection, self._to_lock(catalog))
         locked = self._read(connection)
         if replace(locked, schemas=catalog.schemas) != catalog:
-            # Start over, because DDL ran before the lock was granted and may have changed the definitions.
+            # Start over, because DDL that ran before the lock was granted may have changed the table definitions.
             raise TryAgain
         if self._swapped not in locked.tables:
             self._prepare(connection, locked)
@@ -152,7 +153,7 @@ class Swap:
         parents |= {item.parent for item in catalog.references if item.child in own}
         children = {item.child for item in catalog.references if item.parent in own or item.parent in self._new}
         children |= set(map(swap_children.child_of, self._child_keys())) & catalog.tables
-        # Omit parent tables that are not in the catalog, since they may not exist. MySQL locks them implicitly.
+        # Omit parent tables outside the catalog, since they may not exist. MySQL implicitly locks any that do.
         return sorted(own | children | parents & catalog.tables | self._new & catalog.views)
 
     def _prepare(self, connection: Any, catalog: Catalog) -> None:
@@ -160,12 +161,12 @@ class Swap:
             location = self._location(table, catalog)
             if table in catalog.tables:
                 swap_constraints.carry_over_counter(connection, table, location)
-            # Add keys to old tables that are not in the backup only after the swap, or they would follow the rename.
+            # Defer foreign keys to tables that the swap moves out, or the keys would point to the moved tables.
             keys = [key for key in self._outward[table] if not self._is_old(key.parent)]
             if location == self._names.staged(table):
                 self._add_missing_keys(connection, location, keys, catalog)
-        # Repeat until no collision is left, because replacing a CHECK constraint adds triggers to the old table.
-        # A table with triggers stays in the live schema longer, so more of its constraint names can collide.
+        # Replace each CHECK constraint of an old table with triggers if its name collides with a new constraint.
+        # Then check again, because a table with triggers leaves the schema later, which can cause more collisions.
         while checks := sorted(old for old, _ in self._collisions(catalog) if old.kind == CHECK):
             for check in checks:
                 move = swap_constraints.check_move(connection, check)
@@ -227,7 +228,7 @@ class Swap:
         }
         old = {*final, *final.values()}
         # Drop all foreign keys between old and live tables, so that old rows cannot block changes to live rows.
-        # The keys of live child tables followed the rename to the old tables. They are recreated later.
+        # RENAME TABLE made the foreign keys of live child tables point to the old tables. The keys are recreated later.
         for key in sorted(item for item in catalog.references if (item.child in old) != (item.parent in old)):
             query(connection, f"ALTER TABLE {qualified(key.child)} DROP FOREIGN KEY {quoted(key.name)}")
         for trigger in sorted(item for item in catalog.attached if item.kind == TRIGGER and item.table in final):
@@ -238,7 +239,7 @@ class Swap:
         catalog = self._read(connection)
         swap_children.add_missing(connection, self._child_keys(), catalog)
         for trigger in swap_triggers.waiting_triggers(self._triggers, self._names, catalog.attached):
-            # Skip triggers that need another database collation, because ALTER DATABASE fails under LOCK TABLES.
+            # Defer triggers that need a different database collation, as ALTER DATABASE fails under LOCK TABLES.
             if has_collation(connection, trigger.table[0], trigger.database):
                 swap_triggers.hand_over(connection, trigger, self._names, catalog.attached)
         for table, keys in _by_table(

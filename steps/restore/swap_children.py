@@ -18,9 +18,9 @@ from steps.restore.staging import ForeignKey, Name, TemporaryNames, foreign_keys
 from steps.restore.swap_catalog import Catalog, read_catalog
 
 KEPT, LOST = "child-key", "lost-key"
-"""The `kind` values of recorded foreign keys.
+"""The values of `Move.kind` for foreign keys that point from other tables to the swapped tables.
 
-A `KEPT` key exists before the swap. A `LOST` key was dropped together with its parent table.
+`KEPT` marks a key that still exists before the swap. `LOST` marks a key that was dropped along with its parent table.
 """
 
 _INDEXES = (

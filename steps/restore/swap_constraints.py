@@ -119,7 +119,7 @@ def raise_counter(connection: Any, old: Name, new: Name, counter: int) -> None:
     )
     for data_type, column_type in columns:
         bits = _BITS.get(str(data_type), 64) - ("unsigned" not in str(column_type))
-        # A counter beyond the column's range would generate the largest value repeatedly, so refuse it.
+        # Refuse a counter beyond the column's range, because MySQL would then generate the maximum value repeatedly.
         if counter >= 2**bits:
             raise Refused(
                 f"The next auto-increment value of {'.'.join(old)} is {counter}, but the backup's column is "

@@ -120,7 +120,7 @@ def _replace_views(connection: Any, plan: RestorePlan, missing: MissingObjects) 
     refused = [(schema, view) for schema, view in reversed(views) if not created(schema, view)]
     again = {view for schema, view in reversed(refused) if not created(schema, view)}
     # Also recreate the views that the rejected views are based on.
-    # If a view's definer does not exist, dependent views can be created only on top of the view's placeholder.
+    # MySQL rejects a view that selects from a view whose definer does not exist, but accepts a placeholder instead.
     for schema, view in views:
         if any(quoted(view.name.removeprefix(f"{schema}.")) in other.ddl for other in again):
             again.add(view)

@@ -114,9 +114,9 @@ def rehearse_triggers(connection: Any, triggers: list[Trigger], names: Temporary
 def create_stand_in(connection: Any, trigger: Trigger, table: Name, names: TemporaryNames) -> None:
     """Create a trigger's stand-in (its temporary copy) on the new table, whose current name is `table`.
 
-    The stand-in checks whether the real trigger exists by reading the data dictionary in the client's snapshot. If that
-    snapshot is older than the swap, the answer is unknown. The client's write then fails with error 1412, as it would
-    on a rebuilt table.
+    When the stand-in fires, it queries the data dictionary to see whether the real trigger exists. This query uses the
+    snapshot of the client's transaction. If that snapshot predates the swap, the result is inconclusive, so the
+    stand-in fails the client's write with error 1412 (table definition has changed).
     """
     import mysql.connector
 

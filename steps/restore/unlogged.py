@@ -1,13 +1,14 @@
 """Loads rows without binary logging into a server that the other members will clone.
 
 This avoids writing every row a second time and certifying it. However, such rows reach another server only through a
-clone that is taken after they are written. Three safeguards ensure that:
+clone that is taken after they are written. Three safeguards ensure that no member lacks them:
 
 1. The binary log is purged first, so a new member must clone, even if the restore is interrupted.
 2. A transaction commits only if the server is still the only member. Otherwise it is repeated with binary logging,
    which then stays on.
 3. Each unlogged transaction inserts a marker row, and a logged statement deletes them all at the end. A member that
-   missed one cannot apply the deletion (error 1032) and leaves the group, instead of serving incomplete tables.
+   missed a transaction cannot apply the deletion (error 1032) and leaves the group, instead of serving incomplete
+   tables.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ Retries are needed because the statement skips a file while the binlog archiver 
 """
 
 IsAlone = Callable[[], bool]
-"""A thread-safe callback that returns whether rows may skip the binary log.
+"""A thread-safe callback that returns whether rows may be loaded without binary logging.
 
 Once it has returned False, it always returns False.
 """
@@ -46,7 +47,7 @@ def never_alone() -> bool:
 
 @contextmanager
 def unlogged_load(connection: Any, is_alone: IsAlone) -> Iterator[IsAlone]:
-    """Yield a function that returns whether transactions may skip the binary log.
+    """Yield a function that returns whether transactions may run without binary logging.
 
     The marker rows are deleted at the end of the block, but kept after an error.
     """
@@ -61,13 +62,14 @@ def unlogged_load(connection: Any, is_alone: IsAlone) -> Iterator[IsAlone]:
 
 
 def _prepare(connection: Any) -> bool:
-    # This statement is logged even if the table exists, so an older clone will lack a transaction that was purged.
+    # Log a transaction before purging, so that a server that was cloned earlier misses it and must clone again.
+    # CREATE TABLE IF NOT EXISTS is written to the binary log even if the table exists.
     query(connection, f"CREATE TABLE IF NOT EXISTS {SCHEMA}.{MARKERS} (id BIGINT AUTO_INCREMENT PRIMARY KEY)")
     return purge_binary_logs(connection)
 
 
 def mark_transaction(connection: Any, is_alone: IsAlone) -> None:
-    """Insert the marker row of an unlogged transaction before its commit.
+    """Insert a marker row into an unlogged transaction, so that a member that misses it can be detected later.
 
     Raises:
         NotAlone: The binary log is now needed, so the transaction was rolled back.
@@ -81,8 +83,8 @@ def mark_transaction(connection: Any, is_alone: IsAlone) -> None:
 def purge_binary_logs(connection: Any) -> bool:
     """Purge the binary logs so that new members must clone. Return whether all files were purged.
 
-    The operator clones only if incremental recovery is refused (9.1.0-2.2.2, ``join_instance``), and MySQL Shell
-    refuses it if the binary log lacks transactions (``validate_incremental_recovery``).
+    The operator uses clone only if MySQL Shell refuses incremental recovery (``join_instance`` in 9.1.0-2.2.2). MySQL
+    Shell does so if the required transactions have been purged (``validate_incremental_recovery``).
     """
     query(connection, "FLUSH LOCAL BINARY LOGS")
     newest = query(connection, "SHOW BINARY LOGS")[-1][0]

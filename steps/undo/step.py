@@ -44,7 +44,7 @@ def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -
     if resource is None:
         log("cluster-missing", why=f"cluster {cluster} does not exist, so it needs no rollback")
     elif not keep_ledger and (lock is None or lock.workflow == workflow):
-        # Keep the ledger if another run holds the lock, because that run may be writing to it.
+        # Keep the ledger (the table of test writes) if another run holds the lock and may be writing to it.
         # Do not wait for a primary in multi-primary mode, because drills never run in that mode.
         seconds = 0.0 if multi_primary.read(resource) is not None else PRIMARY_TIMEOUT
         clear_ledger(kube, resource, {workflow}, seconds=seconds)
@@ -112,9 +112,9 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
 def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:
     """Delete the test rows of `runs` from the ledger table, and return the runs that had rows.
 
-    The ledger is dropped if it is empty afterwards, and so are any work tables that `undo-transaction` left behind.
-    Rows that differ between members are kept as evidence. If the cluster is not writable, nothing is deleted, because
-    the rows are harmless and `reap` retries later.
+    The ledger is dropped if it is empty afterwards. Any work tables that `undo-transaction` left behind are dropped
+    too. Rows that differ between members are kept as evidence. If the cluster is not writable, nothing is deleted,
+    because the rows are harmless and `reap` retries later.
 
     Args:
         seconds: Time to wait for a primary, which the drill may have just killed.

@@ -32,7 +32,7 @@ STALLED_SECONDS = 10
 WATCH_SECONDS = 0.02
 
 _BUSY = frozenset({1205, 1213, 1317, 3572})
-"""MySQL errors for lock contention: lock wait timeout, deadlock, KILL QUERY from the watcher, and a failed NOWAIT."""
+"""MySQL errors for lock contention: lock wait timeout, deadlock, a killed lock wait, and a failed NOWAIT."""
 _REJECTED = frozenset({1032, 1062, 1216, 1217, 1451, 1452, 1586, 1761, 1762})
 """MySQL errors for a missing row, a duplicate key and foreign key violations."""
 _NO_SUCH_TABLE = frozenset({1049, 1146})
@@ -180,7 +180,7 @@ class Applier:
 
     def _conflicts(self, batch: list[Change], *, locking: bool) -> dict[int, str]:
         tables = self._store.tables
-        # A batch that only inserts rows without parents needs no check, because the server rejects duplicate keys.
+        # Skip the check for a batch of inserts into tables without foreign keys. The server rejects any duplicates.
         if locking and not any(change.new or tables[change.table].definition.parents for change in batch):
             return {}
         with closing(open_database(":memory:")) as db:
@@ -198,7 +198,7 @@ class Applier:
         done, interrupted = threading.Event(), list[bool]()
 
         def watch() -> None:
-            # If the watcher fails, `innodb_lock_wait_timeout` still limits the wait.
+            # If this monitoring query fails, `innodb_lock_wait_timeout` still limits the wait.
             with suppress(mysql.connector.Error):
                 while not done.wait(WATCH_SECONDS):
                     if query(self._watcher, _WAITING.format(self._server.id)):
@@ -239,9 +239,10 @@ class Applier:
             yield from self._rewrite_checked(old_rows)
 
     def _rewrite_checked(self, rows: list[tuple[int, bytes]]) -> Iterator[_Step]:
-        """Write child rows again with foreign key checks, which adds their parents to the transaction's write set.
+        """Delete and reinsert child rows, with foreign key checks enabled for the insert.
 
-        Otherwise a secondary could apply the batch in parallel with a client's later change to one of those parents.
+        This adds their parent rows to the transaction's write set. Otherwise a secondary could apply the batch in
+        parallel with a client's later change to one of those parent rows.
         """
         for table, image in rows:
             if self._store.tables[table].definition.parents:

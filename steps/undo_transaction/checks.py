@@ -78,10 +78,12 @@ class Related:
 class Checks:
     """Compares row changes with the live tables, and records the results in the SQLite database `db`.
 
-    `resolve` then fills the table `conflicts`, and the table `edges` with the dependencies between changes.
+    Afterwards, `resolve` writes the conflicts to the table `conflicts`, and the dependencies between changes to the
+    table `edges`.
 
     Args:
-        locking: Lock the live rows without waiting. Unique keys are then left to the server, which rejects duplicates.
+        locking: Lock the live rows without waiting. Unique keys are not checked in this mode, because the server
+            rejects duplicates itself.
     """
 
     def __init__(self, server: Server, db: sqlite3.Connection, related: Related, *, locking: bool = False) -> None:
@@ -153,7 +155,7 @@ class Checks:
 
     def _check_unique(self, staging: Staging, index: Index) -> None:
         table = staging.table.definition
-        # Hide the staged columns in a derived table, so that a functional index expression refers to the live row.
+        # Rename the staged columns in a derived table, so that a functional index expression uses the live columns.
         values = ", ".join(f"{part.of('')} AS `tiphys {at}`" for at, part in enumerate(index.parts))
         old = f"(SELECT {ID}, {values} FROM {staging.sql} WHERE {ID} > 0) o"
         match = " AND ".join(part.matches("l", f"o.`tiphys {at}`") for at, part in enumerate(index.parts))
@@ -194,7 +196,7 @@ class Checks:
         if not released or (child := self._related.get(key.child)) is None:
             return
         for index in table.indexes if self._locking else ():
-            # Lock the referenced index too, because inserting a child row locks only its entry in that index.
+            # Also lock the parent's entry in the referenced index, because a child insert locks only that entry.
             if index != table.key and index.columns[: len(columns)] == columns:
                 join = f"STRAIGHT_JOIN {table.name.sql} l FORCE INDEX ({quoted(index.name)})"
                 source = _differing(staging, columns, "<", f"{join} ON {_equal(columns, 'l', columns, 's')}")
@@ -204,7 +206,7 @@ class Checks:
             self._record("children", rows, child.name, key)
 
     def _children(self, child: Definition, source: str) -> Iterator[list[list[str]]]:
-        """Yield the live rows that reference the staged rows. They are paged, because their number is unbounded."""
+        """Yield the live rows that reference the staged rows. Read them in pages, because there may be very many."""
         lock = self._lock("SHARE", "c")
         # If the undo does not change the child table, any child row is a conflict, so the rows need not be listed.
         if child.name not in self._related.changed:
@@ -236,7 +238,7 @@ def _value(columns: Sequence[Column]) -> str:
 
 
 def _differing(staging: Staging, columns: Sequence[Column], side: str, join: str = "") -> str:
-    """Return the FROM and WHERE clauses that select staged images whose `columns` have changed and are not NULL.
+    """Return FROM and WHERE clauses that select the staged row images in which `columns` changed and are not NULL.
 
     Pass ">" as `side` to select old images, or "<" to select new images. The selected images have the alias `s`.
     """

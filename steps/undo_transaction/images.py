@@ -54,9 +54,9 @@ class Projection:
     def _plan(self, nulls: bytes) -> tuple[bytes, list[tuple[int, int, bool]]]:
         """Compute how to extract the selected columns from row images that have the NULL bitmap `nulls`.
 
-        Returns the NULL bitmap of the result and a list of byte ranges. A range covers fixed-size values and at most
-        one trailing variable-size value. It is a tuple of the fixed size, the size of the length prefix, and whether to
-        copy it.
+        Returns the NULL bitmap of the result and a list of byte ranges. Each range covers consecutive fixed-size
+        values, optionally followed by one variable-size value. A range is the tuple (total fixed size, size of the
+        variable value's length prefix, whether to copy the range).
         """
         bits, chosen = int.from_bytes(nulls, "little"), set(self.positions)
         runs: list[tuple[int, int, bool]] = []
@@ -103,7 +103,7 @@ def rows_of(event: Event, checksum_bytes: int) -> tuple[bytes, int, bool]:
 
 
 def split_images(body: bytes, at: int, key: Projection) -> list[tuple[bytes, bytes]]:
-    """Return the key and the bytes of each full image. For an update, before and after images alternate."""
+    """Return a (key, image) pair for each row image in an event. In an update, before and after images alternate."""
     images, size, read = [], len(body), key.read
     try:
         while at < size:

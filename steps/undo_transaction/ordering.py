@@ -45,7 +45,7 @@ def _disk_array(stack: ExitStack, folder: Path, size: int) -> memoryview:
 
 
 def _components(db: sqlite3.Connection, *arrays: memoryview) -> Iterator[tuple[int, int, int]]:
-    """Yield the level, cycle and ID of each dependent change, using Tarjan's algorithm without recursion."""
+    """Yield (level, cycle, ID) for the changes in the dependency graph, using Tarjan's algorithm (iteratively)."""
     index, low, last_edge, caller, below, level = arrays
     next_edge = "SELECT MIN(needs) FROM edges WHERE change = ? AND needs > ?"
     visited = top = 0
@@ -57,7 +57,7 @@ def _components(db: sqlite3.Connection, *arrays: memoryview) -> Iterator[tuple[i
                 index[current] = low[current] = visited = visited + 1
                 below[current], top = top, current
             (needed,) = db.execute(next_edge, (current, last_edge[current])).fetchone()
-            if needed and not index[needed]:  # Visit the dependency first. This edge is examined again afterwards.
+            if needed and not index[needed]:  # Visit the dependency first, then return to this edge.
                 caller[needed], current = current, needed
             elif needed:
                 last_edge[current] = needed

@@ -20,7 +20,7 @@ BATCH_ROWS, ROWS_PER_SECOND = 5000, 50_000
 
 @dataclass(frozen=True)
 class Cluster:
-    """The live cluster. `primary()` returns its primary's address, and `archives()` returns its binlog histories."""
+    """The live cluster. `primary()` returns the primary's address, and `archives()` returns the binlog archives."""
 
     name: str
     created: datetime | None

@@ -23,7 +23,7 @@ class Verdict(StrEnum):
 
 @dataclass
 class Sample:
-    """A row's values before the transactions, after them, and now. A field is None if the row did not exist then."""
+    """A row's values before the unwanted transactions, after them, and now. None means that the row did not exist."""
 
     key: str
     before: Values | None

@@ -33,7 +33,7 @@ FAILOVER_SECONDS = 180.0
 """How long to retry after temporary failures. The timeout restarts whenever an attempt has committed a batch."""
 _OVERHEAD_BYTES = 4096
 _UNCHANGED = "Refused, nothing was changed: "
-"""The start of a message from `Refused.because`."""
+"""The prefix that `Refused.because` adds to its messages."""
 
 
 def undo(cluster: Cluster, request: Request, folder: Path) -> Result:
@@ -111,7 +111,8 @@ class _Attempt:
             result.verdict, result.problem = Verdict.INCOMPLETE, message.removeprefix(_UNCHANGED).rstrip(".")
             return
         if self._request.apply and not self._has_read_progress:
-            # An earlier pod may have released the lock, for example before `argo retry`. Then `resumed` is false.
+            # Claim only that this attempt changed nothing. A pod that ran before `argo retry` may have changed rows.
+            # `resumed` is false despite an earlier pod if that pod released the cluster lock.
             message = message.replace(_UNCHANGED, "Refused, this attempt changed nothing: ")
         result.verdict, result.problem = Verdict.REFUSED, message
 
@@ -146,7 +147,7 @@ class _Attempt:
         if not (result.planned or result.conflicts or result.undone):
             result.verdict = Verdict.NOTHING_TO_DO
         elif request.apply:
-            result.uncounted = True  # A batch can be committed without a confirmation.
+            result.uncounted = True  # A batch may commit even if its COMMIT is never acknowledged.
             self._apply()
             scan.read_new_batches()
             self._count_batches(scan)
@@ -169,8 +170,8 @@ class _Attempt:
         checks = Checks(server, store.db, self._related)
         bar = Progress("Checking rows", store.value("SELECT COUNT(*) FROM changes"), "rows")
         for staging in self._stagings:
-            # Check the changes that already have a conflict too, to find the changes that depend on them.
-            # This prevents restoring a child row under a newer row that has reused its parent's key.
+            # Also check changes that are known conflicts, so that the changes that depend on them are found.
+            # Otherwise a restored child row could reference a newer row that has reused its parent's key.
             for chunk in chunks(store.changes(f"tbl = {staging.table.number}")):
                 server.run("BEGIN")
                 checks.examine(staging, chunk)

@@ -33,7 +33,8 @@ _RowChange = tuple[KeyedImage | None, KeyedImage | None, bytes | None]
 class Batch(NamedTuple):
     """A committed batch of an undo.
 
-    `run` is the name of the undo's progress table, and `undoes` is the GTID set that the undo was asked to reverse.
+    `run` is the name of the table in which that undo records its batches, and `undoes` is the GTID set that the undo
+    was asked to reverse.
     """
 
     gtid: Gtid
@@ -47,7 +48,7 @@ def cannot_undo(problem: str) -> NoReturn:
 
 
 def read_batch(gtid: Gtid, event: Event, layout: TableMap, checksum_bytes: int) -> Batch | None:
-    """Return the batch that a row event records, or None if it is not an insert into a progress table."""
+    """Parse an insert into an undo's progress table and return its batch. Return None for any other row event."""
     match = WORK_TABLE.fullmatch(layout.table) if layout.schema == SCHEMA else None
     if not match or match[2] or not (values := next(read_rows(event, layout, checksum_bytes)).after):
         return None
@@ -56,7 +57,7 @@ def read_batch(gtid: Gtid, event: Event, layout: TableMap, checksum_bytes: int) 
 
 
 class Scan:
-    """Tracks each row that the transactions to undo (`wanted`) changed, through all later transactions.
+    """Finds the rows changed by the transactions to undo (`wanted`), and tracks them through all later transactions.
 
     Changes made by an earlier undo of `wanted`, or by a reversal of that undo, are merged into the tracked changes. A
     row that is already restored therefore has no net change. This lets an interrupted undo resume, even if its last
@@ -82,8 +83,9 @@ class Scan:
     def read(self) -> None:
         """Read the binlog up to the present.
 
-        Each new table's definition is read from the live server, and DDL may have run just before that. To detect such
-        DDL, reading continues until a pass finds no new table.
+        When a table first appears in the binlog, its definition is read from the live server. That definition may
+        reflect DDL that has not been scanned yet. The scan therefore catches up repeatedly, until a pass finds no new
+        table.
         """
         tables = -1
         while tables != len(self._tables):
@@ -144,7 +146,7 @@ class Scan:
                 cannot_undo(f"the binary log reports lost events at {gtid}")
 
     def _add_batch(self, batch: Batch) -> bool:
-        """Return whether a batch undoes the requested transactions or reverses such an undo, and record it if so."""
+        """Record a batch if it undoes the requested transactions or reverses such an undo. Return whether it does."""
         if not self._merged.contains(batch.undoes):
             return False
         self._merged |= GtidSet.of([batch.gtid])

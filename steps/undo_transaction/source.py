@@ -1,4 +1,4 @@
-"""Reads the cluster's transactions from a given one to the present: first from the archive, then from the primary."""
+"""Reads a cluster's transactions from a given GTID onward, first from the binlog archive and then from the primary."""
 
 from __future__ import annotations
 
@@ -28,15 +28,15 @@ def find_extent(
     wanted: GtidSet,
     confirmed: str,
 ) -> Extent:
-    """Return the binlog history that the live cluster is writing.
+    """Return the binlog archive of the live cluster's current GTID history.
 
     Args:
-        archives: The histories under the cluster's name, newest first.
+        archives: All archives stored under the cluster's name, newest first. Each covers one GTID history.
         created: Creation time of the cluster.
         confirmed: The history ID that the user passed as `history`, or an empty string.
 
     Raises:
-        Refused: There is no such history, or `wanted` does not clearly identify transactions in it.
+        Refused: The cluster has no current archive, or the GTIDs in `wanted` are unknown or ambiguous.
     """
     logs = read_logs({"the primary": address}, credentials)
     if not logs or not logs[0].primary:
@@ -68,7 +68,9 @@ def find_extent(
 
 
 class Log:
-    """A cursor over the cluster's transactions, starting at the binlog piece with the first transaction to undo.
+    """A cursor over the cluster's transactions.
+
+    It starts at the archived binlog segment that contains the first transaction to undo.
 
     Attributes:
         known: The transactions before the cursor.
@@ -101,7 +103,7 @@ class Log:
         if not (remaining := len(missing)):
             return
         # The stream can also contain transactions that were committed after `executed` was read.
-        # The GTIDs of such transactions are not known in advance, so collect them here and add them to `known`.
+        # Collect the GTIDs of these newer transactions, so that they can be added to `known` as well.
         extra = []
         with follow(self._address, self._credentials, self.known) as stream, stream.long_timeout():
             for transaction in stream.reader.transactions():

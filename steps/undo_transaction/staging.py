@@ -16,7 +16,10 @@ from steps.undo_transaction.server import SCHEMA, Server
 from steps.undo_transaction.store import Change, Table
 
 ID = "`tiphys change`"
-"""Primary key of a staging table. It holds the change ID for an old image, and the negated ID for a new image."""
+"""Primary key column of a staging table.
+
+Its value is the change's ID for an old row image, and the negated ID for a new row image.
+"""
 _BIGINT, _EXACT_BIT_LENGTHS, _VECTOR_DIMENSIONS = b"\x08", b"\1\0", b"\x0d"
 
 

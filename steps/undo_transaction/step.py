@@ -116,7 +116,7 @@ def undo_preflight(
     """Compare the transactions' rows with the live tables, and report what an undo would change."""
     gtids, skip = parse_gtids("gtid", gtid), on_conflict == "skip"
     kube = client.connect(namespace)
-    # Fail if the cluster's declared labels are unreadable, because they might mark it as production.
+    # Fail if the labels declared for the cluster cannot be read, because they might mark it as a production cluster.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
     request = Request(gtids, workflow, False, skip, batch_rows, rows_per_second, history or "", stop_on_sigterm())
     if reasons := lock_refusals(resource, workflow):
@@ -184,7 +184,7 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER")
     undo_gtids = str(result.undo_gtids)
     if len(undo_gtids) > MAX_GTIDS_LENGTH:
-        # Do not truncate the set. A part of it would be accepted as `gtid`, and would reverse only part of the undo.
+        # Do not truncate the GTID set. A user who passed the truncated set as `gtid` would reverse only some batches.
         undo_gtids = f"(too long for an output; see undo_gtids in {data.name})"
     outputs = UndoOutputs(
         verdict=result.verdict.value,
@@ -200,7 +200,7 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     if result.verdict == Verdict.REFUSED:
         raise Refused(result.problem, outputs)
     if result.uncounted:
-        # Do not advise a dry run, because it would be refused for the same reason.
+        # Do not suggest a dry run, because the problem that stopped this run would stop the dry run too.
         raise Incomplete(result.sentence, outputs)
     if result.verdict == Verdict.INCOMPLETE:
         next_step = "Run a dry run to see what remains" if result.problem else "The report lists the conflicts"

@@ -61,7 +61,8 @@ class Table:
 
     Attributes:
         map_body: The body of the table map event, without the table ID.
-        only_deletes: Whether all changes so far are deletes. A further delete then has no earlier change to merge with.
+        only_deletes: Whether all changes so far are deletes. If so, a new delete can be recorded without looking for an
+            earlier change to the same row.
         written_by_others: Whether an unrelated transaction changed the table after the first transaction to undo.
         interleaved: Whether an unrelated transaction changed the table between two transactions to undo. The rows to
             restore may then have duplicate unique keys.
@@ -105,7 +106,7 @@ def open_database(path: Path | str) -> sqlite3.Connection:
 
 
 class Store:
-    """The net row changes of the transactions to undo. A row is tracked as the same row if its primary key changes."""
+    """The net row changes of the transactions to undo. Rows are tracked even if their primary key is updated."""
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.db = folder, open_database(folder / "changes.db")
@@ -136,7 +137,7 @@ class Store:
         known = "SELECT id, new, patch FROM changes WHERE tbl = ?1 AND"
         if before:
             sql = f"{known} key = ?2 AND new IS NOT NULL"
-        else:  # A row that is inserted under the key of a deleted row replaces that row.
+        else:  # Treat an insert that reuses the key of a deleted row as a change to that same row.
             sql = f"{known} old_key = ?2 AND old_key != key AND new IS NULL UNION ALL {known} key = ?2"
         found = self.db.execute(sql, (table.number, before[0] if before else key)).fetchone()
         if found is None:
@@ -155,7 +156,7 @@ class Store:
         self._set_touched(table, keys, "?3", "touched IS NULL", gtid)
 
     def untouch(self, table: Table, keys: Iterable[bytes], undone: GtidSet) -> None:
-        """Forget that the transactions in `undone` changed these rows, because another undo has reversed them."""
+        """Clear the conflicts on these rows that were caused by transactions that have since been `undone`."""
         self.db.create_function(
             "undone", 1, lambda gtid: bool(gtid) and " " not in gtid and undone.contains(GtidSet.parse(gtid))
         )
@@ -183,10 +184,11 @@ class Store:
         )
 
     def _join_exchanged(self, table: Table) -> None:
-        """Merge pairs of changes in which a new image equals an old image, because that row is already restored.
+        """Merge two changes if the new row image of one equals the old image of the other.
 
-        Such pairs appear after changes with cyclic dependencies were undone. That undo deletes and reinserts the rows,
-        so the binlog does not show which deleted row corresponds to which inserted row.
+        Such a row has already been restored. These pairs appear after an earlier undo of changes with cyclic
+        dependencies. That undo deletes and reinserts the rows, so the binlog does not show which insert belongs to
+        which delete.
         """
         pairs = (
             "FROM changes x CROSS JOIN changes y ON (y.tbl, y.key) = (x.tbl, x.old_key) AND y.id != x.id"
