@@ -49,8 +49,8 @@ def plan_ranges(
         whole: The table's minimum and maximum key, and its estimated row count.
         row_bytes: Estimated row size.
         bytes_per_chunk: Target chunk size before compression.
-        estimate: Returns the server's row estimate for a range. If keys are unevenly distributed, ranges are halved
-            until none has more than twice the target number of rows.
+        estimate: Returns the server's row estimate for a range. If it is given, a range with more than twice the target
+            number of rows is halved until its parts are small enough.
     """
     chunk_rows = rows_per_chunk(row_bytes, bytes_per_chunk)
     pieces = split(whole, round(whole.rows / chunk_rows))

@@ -36,7 +36,7 @@ LOCK_CHECK_SECONDS = 60.0
 """Keepalive interval for the connection that holds the instance lock."""
 
 MIN_CHUNK_BYTES = 4_000_000
-"""Lower limit on the uncompressed chunk size, which is reduced for small databases to keep all readers busy."""
+"""Minimum uncompressed chunk size. A small database uses smaller chunks than requested, to keep all readers busy."""
 
 
 @dataclass(frozen=True)
@@ -73,8 +73,8 @@ class DumpOptions:
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
     """Write a backup of a snapshot.
 
-    If the backup fails, its files are deleted. Any that remain do not count as a backup, because `tiphys.json` is
-    missing.
+    If the backup fails, its files are deleted. If some files remain, the folder is still not listed as a finished
+    backup, because `tiphys.json` is missing.
 
     Raises:
         Temporary: The server or the bucket is unavailable, or something changed during the backup.
@@ -93,7 +93,7 @@ def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manife
 def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions, *, sealed: bool = False) -> Manifest:
     """Write a dump under a bucket prefix.
 
-    In addition to the error below, this function raises the same errors as `write_backup`.
+    This function also raises the errors that are listed for `write_backup`.
 
     Args:
         prefix: An unused key prefix, including the trailing slash.
@@ -118,7 +118,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             if sealed:
                 # Reserve the name, because a cluster in another namespace may generate the same backup name.
                 writer.claim(layout.INSTANCE_SQL)
-            if cipher:  # Record the namespace in a marker, because prune-backups cannot read an encrypted @.json.
+            if cipher:  # prune-backups needs the namespace but cannot decrypt @.json, so store it in a marker object.
                 writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps({NAMESPACE_FIELD: order.namespace}))
             _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()

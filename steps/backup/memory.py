@@ -14,7 +14,7 @@ READER_MIB = 5
 PART_COPIES = 3
 """Maximum number of upload parts that one reader holds in memory.
 
-One is being filled, one is being sent, and the third covers the data that arrives in the meantime.
+One part is being filled and one is being sent. The third is an allowance for data that arrives during the send.
 """
 MIN_PART_BYTES, MAX_PART_BYTES = 5 * MIB, 16 * MIB
 """Upload part size limits. S3 requires at least 5 MiB except for the last part. Parts over 16 MiB are no faster."""

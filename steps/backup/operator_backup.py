@@ -187,7 +187,7 @@ def _find_own(kube: Kube, request: OperatorBackupRequest) -> Object | None:
             log("mysqlbackup-found", name=meta["name"], status=status)
             return obj
         if status in ("Completed", "Error"):
-            # This MySQLBackup belongs to a failed or stopped run, so its S3 credentials are no longer needed.
+            # A failed or stopped run left this MySQLBackup behind. Suspend its Job and delete its S3 credentials.
             log(
                 "mysqlbackup-abandoned",
                 name=meta["name"],

@@ -17,7 +17,7 @@ def bytes_written(bucket: Bucket, name: str) -> int:
     """Return the size of a dump in the bucket, including the parts of uploads in progress."""
     parts = 0
     for upload in list_uploads(bucket, backup_prefix(name)):
-        # Listing the parts fails if the upload has just completed. Its size is then counted with the objects.
+        # Ignore a failure to list the parts. If the upload has just completed, it is counted as an object instead.
         with suppress(StepError), translate_errors(f"list parts of {upload.key}", bucket.name):
             pages = bucket.client.get_paginator("list_parts").paginate(
                 Bucket=bucket.name, Key=bucket.full_key(upload.key), UploadId=upload.id
@@ -59,7 +59,7 @@ def remove_unfinished(bucket: Bucket, name: str) -> str:
 
 def leave_finished(bucket: Bucket, name: str) -> str:
     """Keep a dump that the operator finished, and return a message with its location."""
-    # Remove the marker that would let prune-backups delete the dump.
+    # Remove the marker object, or prune-backups would treat the dump as an abandoned backup and delete it.
     bucket.delete(f"{OPERATOR_REQUESTS}/{name}")
     sizes = bucket.keys(backup_prefix(name)).values()
     log("dump-kept", backup=name, files=len(sizes), bytes=sum(sizes))

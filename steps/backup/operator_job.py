@@ -112,7 +112,7 @@ class _JobRetry:
             if is_finished(self._bucket, self._name) or not will_retry(self._kube, self._name):
                 return False
             self._first_failure, self._deadline = failed, polling.now() + self._seconds
-            # MySQL Shell refuses a non-empty folder, so leftover files would make the next attempt fail too.
+            # Delete the failed attempt's files, because MySQL Shell refuses to dump into a non-empty folder.
             removed = remove_files(self._bucket, self._name)
             log("operator-retry-awaited", backup=self._name, because=failed.reason, files_removed=removed)
         same_attempt = failed.begun == self._first_failure.begun
@@ -131,11 +131,11 @@ def will_retry(kube: Kube, name: str) -> bool:
 
 
 def suspend_job(kube: Kube, name: str) -> None:
-    """Suspend the Job of a failed MySQLBackup, because a new pod would hang forever without its Secret.
+    """Suspend the Job of a failed MySQLBackup, because a retry pod would wait forever for the deleted S3 Secret.
 
     The Job and the logs of its failed pods remain until the MySQLBackup is deleted.
     """
-    # Suspending a Job deletes its running pod and that pod's log, so first let a pod that has just failed exit.
+    # Wait for the failed pod to exit first. Suspending a Job deletes its running pods, and their logs are lost.
     for _ in polling.poll(POD_EXIT_SECONDS, interval=0.2):
         if not any(_is_running(pod) for pod in kube.all("pods", f"job-name={name}")):
             break

@@ -159,9 +159,10 @@ class _HashingStream:
 
 
 def read_back(source: Source, name: str, size: int) -> tuple[File, bytes]:
-    """Read an object and return its manifest entry and its last bytes (the size of one index entry).
+    """Read an object, and return its manifest entry and its last 8 bytes.
 
-    For a chunk, the entry also describes the decompressed rows.
+    In an ``.idx`` file, those bytes are the chunk's uncompressed length. For a chunk, the manifest entry also describes
+    the decompressed rows.
 
     Raises:
         InvalidDump: The object is not a valid chunk, or its size differs from the listing.

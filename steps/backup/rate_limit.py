@@ -11,7 +11,7 @@ class RateLimiter:
 
     Args:
         rate: Bytes per second, or 0 for no limit.
-        burst: Seconds of unused capacity that can be used at once after an idle period.
+        burst: Size of the burst that is allowed after an idle period, in seconds' worth of `rate`.
     """
 
     def __init__(self, rate: float, burst: float = 0.2) -> None:

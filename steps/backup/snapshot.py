@@ -1,8 +1,9 @@
 """A consistent snapshot shared by several connections, taken without blocking clients.
 
-The instance backup lock blocks DDL and account changes but allows reads and writes. Each connection then starts a
-transaction with a consistent snapshot. If the server committed nothing in the meantime, all connections see the same
-data, and its GTID set is known. Otherwise they all try again. The pause between two commits is enough for this.
+One connection takes the instance backup lock, which blocks DDL and account changes but allows reads and writes. Each
+reader then starts a transaction with a consistent snapshot. If the server committed nothing while these transactions
+started, all readers see the same data, with a known GTID set. Otherwise all readers try again. A short pause between
+two commits is enough for an attempt to succeed.
 
 `FLUSH TABLES WITH READ LOCK`, the usual method, is avoided. It makes every new statement on a table wait for the
 longest-running statement, even after the lock request has timed out.
@@ -27,7 +28,7 @@ from steps.mysql.connection import Credentials, query, session
 from steps.polling import poll
 
 LOCK_TIMEOUT_SECONDS = 30
-"""Default timeout for waiting until running DDL ends. It also applies to waiting for a client's table lock."""
+"""Default time to wait for running DDL to finish. It also limits the wait for a table that a client has locked."""
 BLOCKING_SECONDS = 1
 """Timeout per lock attempt. It is short because a waiting request blocks later ones."""
 GAP_SECONDS = 60.0
@@ -40,8 +41,8 @@ IDLE_TIMEOUT_SECONDS = 900
 """Idle time after which the server closes the connection that holds the instance lock.
 
 If the step's node is lost, this timeout releases the lock. Otherwise the lock would block DDL, and therefore a
-secondary's applier, until TCP keepalive expires after two hours. The timeout is longer than all retries of a failing S3
-write combined.
+secondary's applier, until TCP keepalive expires after two hours. The timeout is long enough for the step to finish
+retrying a failed S3 write without losing the lock.
 """
 
 
@@ -171,7 +172,7 @@ def take_snapshot(
 
 
 def has_exact_log_status(version: str) -> bool:
-    """Return whether `performance_schema.log_status` waits until all logged transactions are committed.
+    """Return whether a query on `performance_schema.log_status` waits for all logged transactions to commit.
 
     It does in 8.0.44, 9.6.0 and 9.7.4 (`wait_for_prep_xids` in sql/log_resource.cc), but not in 8.4 or 9.0.
     """
@@ -192,8 +193,9 @@ def _begin(worker: Any) -> None:
 def _begin_between_commits(control: Any, workers: list[Any], what: str, *, exact: bool) -> LogStatus:
     """Start all snapshot transactions in a gap between commits, and return the log status at that point.
 
-    A transaction is written to the binary log before it becomes visible. All snapshots are therefore identical if every
-    logged transaction was committed beforehand and the log did not grow while they were started.
+    A transaction is written to the binary log before it becomes visible. The snapshots are therefore identical under
+    two conditions: every logged transaction was committed before the first snapshot started, and the log did not grow
+    until the last snapshot had started.
     """
     gap_timeout = GAP_SECONDS / 12
     halve_at = gap_timeout
@@ -233,7 +235,8 @@ def _lock_instance(control: Any, timeout: float, what: str) -> None:
     for _ in poll(timeout, interval=BLOCKING_SECONDS):
         try:
             query(control, "LOCK INSTANCE FOR BACKUP")
-            # Raise the timeout again, because sampling generated columns may wait for a client's LOCK TABLES.
+            # Go back to a long lock timeout. This connection later reads stored generated columns to detect their time
+            # zone, and may have to wait for a client's LOCK TABLES.
             query(control, f"SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS}")
             return
         except mysql.connector.Error as error:

@@ -27,7 +27,7 @@ def split_table(
     """Yield the key ranges of a table in order, each with its estimated row count.
 
     Args:
-        connection: A connection in the snapshot, so that the ranges cover the snapshot's first and last rows.
+        connection: A connection that reads from the backup's snapshot, so that the ranges cover all rows in it.
         source: A table for which `can_split` is true.
         rows: Estimated row count.
         row_bytes: Estimated row size.

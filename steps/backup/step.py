@@ -69,7 +69,7 @@ class BackupOutputs:
     default="tiphys",
     help="Backup method. With tiphys, this step writes the dump. With operator, Oracle's operator writes it "
     "from a MySQLBackup, and this step reads it back to verify it. With physical, this step stores an encrypted "
-    "copy of the InnoDB files, which restores much faster, but only whole and into the same MySQL series.",
+    "copy of the InnoDB files. That copy restores much faster, but only in full and only into the same MySQL series.",
 )
 @option(
     "--server",
@@ -288,7 +288,7 @@ def back_up(
         cluster_spec=cluster_spec,
     )
     with (
-        # Hold a lease, or prune-backups would treat the backup as abandoned after a day without a new object.
+        # The lease stops prune-backups from deleting this backup as abandoned if nothing is written for a day.
         read_lease(bucket, name),
         take_snapshot(
             source.address, SERVER_PORT, credentials, budget.readers, what=source.pod, lock_timeout=lock_timeout

@@ -73,7 +73,7 @@ class TaskQueue:
     def take(self) -> Task | None:
         """Return the largest pending task, or None if all tasks are done or a thread has failed.
 
-        After taking a `TableTask`, the caller must call `cut`.
+        A caller that receives a `TableTask` must call `cut` once it has finished splitting the table.
         """
         with self._changed:
             self._changed.wait_for(lambda: self.stopped or self._pending or not self._splitting)
@@ -84,7 +84,7 @@ class TaskQueue:
             return task
 
     def cut(self) -> None:
-        """Signal that a table task will add no more chunk tasks."""
+        """Signal that a table has been split completely, so no more chunk tasks will be queued for it."""
         with self._changed:
             self._splitting -= 1
             self._changed.notify_all()

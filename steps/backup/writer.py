@@ -53,10 +53,10 @@ class BackupWriter:
         self._record(name, File(len(content), hashlib.sha256(content).hexdigest()))
 
     def claim(self, name: str) -> None:
-        """Reserve the backup's name by creating a placeholder for a file that is written later.
+        """Reserve the backup's name by creating a placeholder for one of its files, which is overwritten later.
 
         Raises:
-            ObjectExists: Another writer has created the file. Its files are not changed.
+            ObjectExists: Another backup has already created the file. That backup's files are not changed.
         """
         content = f"-- {secrets.token_hex(16)}\n".encode()
         self.bucket.put_new(self.prefix + name, content)
@@ -91,8 +91,8 @@ class BackupWriter:
 
         If the rows are in primary key order, `keys` is their overall key range.
 
-        The last chunk has a special name, but a name cannot change after a part has been uploaded. If the rows end in a
-        chunk whose upload has already started, an empty last chunk is added.
+        The last chunk is marked by ``@@`` in its file name, but a file cannot be renamed once its upload has started.
+        If the upload of the final rows has already started, an empty chunk is therefore added to carry that mark.
         """
         number = rows = 0
 
@@ -145,15 +145,15 @@ class BackupWriter:
     def give_up(self) -> None:
         """Delete the files written so far. Any that S3 fails to delete are logged and left in place.
 
-        ``tiphys.json`` is deleted first, because it may have been written even if the response was lost. If it cannot
-        be deleted, the backup may be complete, so the other files are kept.
+        A write of ``tiphys.json`` that appeared to fail may have succeeded, so that file is deleted first. If this
+        deletion fails, the other files are kept, because the backup may be listed as complete.
         """
         names = [MANIFEST] * self._ending + list(self.files)
         for done, name in enumerate(names):
             try:
                 self.bucket.delete(self.prefix + name)
             except StepError as error:
-                # Stop after the first failure, because each remaining file would probably fail just as slowly.
+                # Stop at the first failure, because the remaining deletions would probably fail too, and slowly.
                 log("files-not-removed", prefix=self.prefix, files=len(names) - done, reason=str(error))
                 return
         self.unmark()

@@ -59,7 +59,8 @@ class Backup:
         size: Total size of all objects, in bytes.
         method: Backup method: tiphys, operator or physical.
         encryption: Encryption parameters, or None if the backup is not encrypted.
-        gtid_executed: GTID set of the snapshot. A physical backup has at least this set, and at most `gtid_after`.
+        gtid_executed: GTID set of the snapshot. A physical backup contains these transactions, and possibly later ones
+            up to `gtid_after`.
         verification: Latest verification, or None if there is none.
         include: Include patterns, or empty if the backup was not limited.
         omitted: Broken views that were left out.
@@ -98,7 +99,7 @@ class Backup:
 
     @property
     def verdict(self) -> str:
-        """The latest verification's result for the backup's integrity: PASS, FAIL, or empty if inconclusive."""
+        """Whether the latest verification found the backup intact: PASS, FAIL, or empty if that is unknown."""
         verification = self.verification
         if (
             verification is None
@@ -156,18 +157,21 @@ class Catalog:
     def latest(self, cluster: str, namespace: str, *, physical: bool = False) -> list[Backup]:
         """Return the backups of a cluster that `backup=latest` may choose from.
 
-        Backups made with `include` are returned only if there are no others. Physical backups are returned only if
-        `physical` is true.
+        Partial backups (made with `include`) are returned only if the cluster has no full backup. Physical backups are
+        returned only if `physical` is true.
         """
         backups = [backup for backup in self.of(cluster, namespace) if physical or not backup.physical]
         return [backup for backup in backups if not backup.include] or backups
 
 
 def read_catalog(bucket: Bucket, *, leftovers: bool = True) -> Catalog:
-    """List the backups in a bucket. A backup under the prefix hides an unprefixed one with the same name.
+    """List the backups in a bucket.
+
+    If the same name exists both under the bucket's key prefix and outside it, only the prefixed backup is listed.
 
     Args:
-        leftovers: Whether to include unfinished backups. This costs one request for each, plus one to list uploads.
+        leftovers: Whether to include unfinished backups. This takes one extra request per unfinished backup, and one to
+            list the multipart uploads.
 
     Raises:
         Temporary: S3 is unavailable.
@@ -201,16 +205,14 @@ def _read_manifests(
 ) -> tuple[list[Backup], dict[str, str], list[str]]:
     """Read the manifests of the named backups.
 
-    If no manifest is readable and `is_fatal` is true for every error, the first error is raised.
-
-    The result has three parts: the finished backups, the error for each unreadable backup, and the names of the backups
-    that have no manifest.
+    Return the finished backups, the error for each unreadable backup, and the names of the backups that have no
+    manifest. If no manifest is readable and `is_fatal` is true for every error, raise the first error instead.
     """
     heads = dict(zip(names, pool.map(lambda name: _head_or_error(layer, name), names), strict=True))
     documents = {name: head for name, head in heads.items() if isinstance(head, dict)}
     errors = {name: head for name, head in heads.items() if isinstance(head, StepError)}
     if errors and not documents and all(map(is_fatal, errors.values())):
-        raise next(iter(errors.values()))  # No manifest is readable, so the credentials lack a permission.
+        raise next(iter(errors.values()))  # If every read was refused, the credentials lack a permission.
     backups, unreadable = [], {name: str(error) for name, error in errors.items()}
     for name, document in documents.items():
         try:
@@ -275,7 +277,7 @@ def _head_or_error(bucket: Bucket, name: str) -> dict[str, Any] | StepError | No
     except Temporary:
         raise
     except StepError as error:
-        if "InvalidRange" in str(error):  # The object is empty.
+        if "InvalidRange" in str(error):  # S3 rejects a range request for an empty object.
             return InvalidDump(f"{MANIFEST} is empty")
         raise
 
@@ -342,8 +344,9 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
 def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False) -> S3Source:
     """Return the source for a named backup, or for the cluster's newest backup if the name is ``latest``.
 
-    ``latest`` selects the newest snapshot of the cluster in this namespace. Backups that were limited with `include`
-    are considered only if there are no others. Unless `physical` is true, physical backups are skipped or refused.
+    ``latest`` selects the newest snapshot of the cluster in this namespace. Partial backups (made with `include`) are
+    considered only if the cluster has no full backup. Unless `physical` is true, ``latest`` skips physical backups, and
+    a physical backup that is requested by name is refused.
 
     Raises:
         BadParameters: The backup does not exist.

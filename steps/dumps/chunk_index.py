@@ -40,7 +40,7 @@ class ChunkIndex:
         """Add the next block of row data, which may end in the middle of a row."""
         begin, self.length = self.length, self.length + len(rows)
         while self.length >= self._next:
-            # The offset is 0 if the row crossed the MiB boundary in an earlier block.
+            # Find the first row end after the MiB boundary. If the boundary was in an earlier block, search from 0.
             offset = max(0, self._next - begin - 1)
             newline = bytes(rows[offset:]).find(b"\n")
             if newline < 0:

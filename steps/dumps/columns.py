@@ -1,9 +1,9 @@
 r"""The SELECT expression and the output encoding of each column type in a dump.
 
 Rows use the default ``LOAD DATA`` format: fields end with a tab, lines end with a newline, a backslash escapes these
-three characters, and NULL is ``\N``. Binary columns are written in Base64, as recorded in ``Table.decode``. So is text
-in character sets that do not round-trip through UTF-8. For example, a backslash in ``sjis`` would be restored as a
-different character.
+three characters, and NULL is ``\N``. Binary columns are written in Base64, as recorded in ``Table.decode``. Text is
+also written in Base64 if its character set does not round-trip through UTF-8. Otherwise a backslash in ``sjis``, for
+example, would be restored as a different character.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _ROUND_TRIP_CHARSETS = frozenset(
 The others have characters that Unicode lacks, or map two characters to the same code point.
 """
 _WIDE_CHARSETS = frozenset({"ucs2", "utf16", "utf16le", "utf32"})
-"""Character sets in which the server accepts an ENUM index only as a binary string."""
+"""Wide character sets. An ENUM column in one of these can be loaded by numeric index only from a binary string."""
 _PLAIN = frozenset({"decimal", "double", "float", "date", "datetime", "timestamp", "time", "year"})
 _INTEGER = frozenset({"tinyint", "smallint", "mediumint", "int", "bigint"})
 
@@ -142,11 +142,12 @@ class Column:
             largest = f"CONCAT(IF({name} < 0, '-', ''), '{self.max_value}')"
             return f"IF(ABS({name}) > {self.max_value}, {largest}, CONCAT({value}))"
         if kind == "enum":
-            # Write the ENUM error value as index 0, because its text ('') may also be a permitted value.
+            # Write the ENUM error value as index 0. Its text is '', which may also be a valid member of the ENUM.
             return f"IF({name} = 0, {self._zero}, {value})"
         if kind == "set" and "" in self.labels:
-            # Write the SET as a number if it contains the empty string, which the text form would not show.
-            # Pad the number to 20 digits, so that it cannot match a SET member and suits any character width.
+            # If the value includes the member '', write it as a bitmask, because the text form would lose that member.
+            # Pad the bitmask to 20 digits, so that it is not mistaken for a member's name and its length is a multiple
+            # of every character width (1, 2 or 4 bytes).
             number = f"CAST({name} AS UNSIGNED)"
             digits = f"LPAD({number}, 20, '0')"
             written = f"CAST({digits} AS BINARY)" if self.encoded else digits
@@ -157,7 +158,8 @@ class Column:
     def _zero(self) -> str:
         """A literal that LOAD DATA reads as ENUM index 0: a string of zeros that is not one of the ENUM's values."""
         if self.encoded:
-            # Use four digits, because the server converts a binary string unless it is a whole number of characters.
+            # The server converts a binary string whose length is not a multiple of the character width. Four digits
+            # avoid that in both UTF-16 and UTF-32.
             return "_binary'0000'"
         return next((f"'{'0' * digits}'" for digits in range(1, 6) if "0" * digits not in self.labels), "''")
 

@@ -34,7 +34,7 @@ _DELIMITER = re.compile(r"[ \t]*DELIMITER[ \t]+(\S+)[^\n]*(?:\n|\Z)", re.IGNOREC
 _BEGIN = re.compile(r"-- begin ([a-z ]+?) (['`\"].*)")
 _END = re.compile(r"-- end ")
 _AFTER_PROGRAM = re.compile(r"\s*(?:DELIMITER ;|/\*!\d+ SET |\Z)", re.IGNORECASE)
-"""Matches the text that follows a stored program in a dump."""
+"""Matches what can follow a stored program in a dump: ``DELIMITER ;``, a SET statement or the end of the file."""
 
 
 @dataclass(frozen=True)
@@ -86,7 +86,7 @@ def statements(text: str) -> Iterator[Statement]:
         if skipped := mode.match(text, position):
             token = skipped.group()
             if delimiter != ";" and skipped.lastgroup == "comment" and _AFTER_PROGRAM.match(text, skipped.end()):
-                # Dumps append the delimiter to a routine's last line even if it ends in a comment, so split it off.
+                # If a routine ends in a comment, the dump's delimiter is part of that comment. Strip it from the token.
                 token = token.removesuffix(delimiter)
             parts.append(token)
             position += len(token)
@@ -154,7 +154,7 @@ def table_shape(sql: str) -> TableShape:
     for line in bare.splitlines()[1:]:
         if column := _COLUMN.match(line):
             definition = column.group(2)
-            # Skip virtual columns, because Group Replication cannot use their unique keys as a primary key.
+            # Skip virtual columns. Group Replication does not accept a unique key on them in place of a primary key.
             if "NOT NULL" in definition and " VIRTUAL" not in definition:
                 not_null.add(column.group(1))
             primary = primary or " PRIMARY KEY" in definition
@@ -197,7 +197,8 @@ def _strip_literals(sql: str) -> str:
 def computed_parts(sql: str) -> frozenset[str]:
     """Return the names of a table's generated columns.
 
-    The set also contains an empty string if an index, a check constraint or the partitioning uses an expression.
+    If an index, a check constraint or the partitioning uses an expression, an empty string is added to the set as a
+    flag.
     """
     columns = frozenset(map(unquoted, _GENERATED.findall(_strip_literals(sql))))
     return columns | {""} if _EXPRESSION.search(blank_quoted(sql)) else columns

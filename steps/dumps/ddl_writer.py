@@ -79,7 +79,7 @@ _LISTED = re.compile(r"^  (`(?:[^`]|``)*`) (?:enum|set)\(.*\?", re.MULTILINE)
 
 
 def _check_labels(connection: Any, schema: str, name: str, created: str) -> None:
-    """Verify that SHOW CREATE TABLE preserved all ENUM and SET values. It replaces emoji with question marks.
+    """Verify that SHOW CREATE TABLE did not replace emoji in ENUM and SET values with question marks.
 
     Raises:
         StepError: Rows contain a value that is missing from the definition, so they could not be restored.
@@ -122,7 +122,7 @@ def view_placeholder(connection: Any, header: Header, schema: str, name: str) ->
 
 def view(connection: Any, header: Header, schema: str, name: str) -> str:
     """Return the content of ``S@V.sql``, which creates a view."""
-    # After USE, the server omits this schema from the view's definition, so it can be loaded into another schema.
+    # USE makes the server omit the schema name from the definition, so the view can be loaded into another schema.
     query(connection, f"USE {quoted(schema)}")
     row = _show_create(connection, f"SHOW CREATE VIEW {quoted(name)}")
     saved = [
@@ -162,7 +162,8 @@ def _session_settings(connection: Any, schema: str, row: Mapping[str, str], end:
             before += f"/*!50003 SET @{saved} = @@{name} */ {end}\n"
             before += f"/*!50003 SET {name:<21} = '{row[name]}' */ {end}\n"
             after = f"/*!50003 SET {name:<21} = @{saved.strip()} */ {end}\n" + after
-    # Recreate the program under the schema's original collation, which its parameters and variables inherit.
+    # A stored program's parameters and variables inherit the schema's collation at creation time. If that collation has
+    # changed since, switch back to it while the program is created.
     original, current = row["Database Collation"], _text(query(connection, "SELECT @@collation_database")[0][0])
     if original != current:
         before = f"{_alter_collation(schema, original)} {end}\n{before}"
@@ -198,7 +199,8 @@ def _definition(row: Mapping[str, str], key: str, description: str) -> str:
         raise StepError(
             f"This user cannot read the definition of {description}. Grant it SHOW_ROUTINE, EVENT and TRIGGER."
         )
-    # Add a newline if the last line may end in a comment, which would hide the delimiter from other loaders.
+    # If the last line may end in a comment, add a newline. Otherwise other loaders would read the delimiter as part of
+    # the comment.
     last_line = row[key].rpartition("\n")[2]
     return row[key] + ("\n" if "--" in last_line or "#" in last_line else "")
 

@@ -1,13 +1,13 @@
 """Client-side streaming encryption of backups with AES-256-GCM.
 
 The Secret ``tiphys-backup-key`` holds the current key (`key`, 32 bytes in base64) and the keys of older backups
-(`previous`). Each backup has its own random data key. ``tiphys.json`` stores the data key wrapped with the Secret's
-key, which it identifies by fingerprint. Key rotation therefore affects only new backups and rewrites nothing.
+(`previous`). Each backup has its own random data key. ``tiphys.json`` stores the data key, wrapped with the Secret's
+key, and the fingerprint of that wrapping key. Key rotation therefore affects only new backups and rewrites nothing.
 
 An encrypted file consists of MAGIC, a random salt, and segments of SEGMENT bytes, each with its tag. The last segment
-is shorter and may be empty. The file key is derived from the data key and the salt with HKDF-SHA-256. A segment's nonce
-encodes its number and whether it is the last, and the file name is authenticated with it. If a file is truncated,
-reordered, swapped or modified, decryption fails before any byte of the affected segment is returned.
+is shorter and may be empty. The file key is derived from the data key and the salt with HKDF-SHA-256. Each nonce
+encodes the segment's number and a last-segment flag. The file name is authenticated as associated data. If a file is
+truncated, reordered, swapped or modified, decryption fails before any byte of the affected segment is returned.
 
 ``tiphys.json`` stays readable, so that listing and pruning need no key. It is authenticated with HMAC-SHA-256, and the
 fields that reveal row data (key values and hashes of uncompressed rows) are encrypted.

@@ -21,7 +21,7 @@ def head_of(content: bytes) -> dict[str, Any]:
                 break
             value, end = decoder.raw_decode(text, _skip_whitespace(text, position + 1))
             position = _skip_whitespace(text, end)
-            # Accept a value only if a separator follows it, because a number at the end may be cut off.
+            # Accept a value only if `,` or `}` follows it. A truncated number would otherwise parse as a valid one.
             if text[position] not in ",}":
                 break
             fields[str(key)] = value

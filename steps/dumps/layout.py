@@ -42,11 +42,17 @@ MAX_BASENAME_BYTES = 225
 """Maximum length of a base name. File-based S3 servers limit the full file name, with its suffix, to 255 bytes."""
 
 MULTIFILE = "multifile_schema_ddl"
-"""The capability required by a dump with libraries (``modules/util/dump/capability.cc`` in MySQL Shell 9.3)."""
+"""The MySQL Shell capability that a loader needs to read a dump with stored libraries.
+
+See ``modules/util/dump/capability.cc`` in MySQL Shell 9.3.
+"""
 SEPARATE_FILES = ("libraries", "events", "routines")
 """Object types that have their own files beside ``S.sql`` in a multifile dump, in creation order."""
 _RESERVED_SUFFIXES = (".pre", ".triggers", *(f".{kind}" for kind in SEPARATE_FILES))
-"""Suffixes that a base name must not end with, because its file names would collide with another object's."""
+"""Suffixes that a base name must not end with.
+
+For example, the SQL file of a table named ``t.triggers`` would collide with the triggers file of table ``t``.
+"""
 
 _PLAIN = re.compile(r"[A-Za-z0-9._~-]")
 _CHUNK = re.compile(r"(?P<base>.+?)@(?P<last>@?)(?P<number>\d+)\.tsv\.zst")
@@ -83,7 +89,7 @@ def escape(name: str) -> str:
 
 
 class BaseNames:
-    """Allocates escaped, unique base names of at most MAX_BASENAME_BYTES."""
+    """Assigns each object a unique, escaped base name (file name stem) of at most `MAX_BASENAME_BYTES`."""
 
     def __init__(self) -> None:
         # Reserve "tiphys", because a schema with this base name would overwrite the manifest, tiphys.json.
@@ -221,7 +227,7 @@ class Schema:
     """Base name of each table and view."""
     libraries: list[str] = field(default_factory=list)
     multifile: bool = False
-    """Whether the object types in `SEPARATE_FILES` have their own files."""
+    """Whether libraries, events and routines are stored in separate files instead of in ``S.sql``."""
 
     @property
     def beside(self) -> list[str]:
@@ -260,7 +266,7 @@ class Schema:
 class Histogram:
     """A column's histogram settings: the maximum number of buckets, and whether ANALYZE TABLE updates it.
 
-    MySQL Shell supports only the column and the bucket count (``Dumper::write_table_metadata`` in
+    MySQL Shell records only the column and the bucket count (``Dumper::write_table_metadata`` in
     ``modules/util/dump/dumper.cc``).
     """
 

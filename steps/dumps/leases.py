@@ -27,7 +27,7 @@ RENEW_SECONDS = 60.0
 EXPIRES_AFTER = timedelta(hours=1)
 """Time after which a lease expires unless it is renewed.
 
-Expiry releases the leases of readers that were killed or that deliberately kept their lease on exit.
+Without expiry, a lease would last forever if its reader was killed or kept the lease for a later step.
 """
 
 
@@ -42,8 +42,8 @@ def read_lease(
     Args:
         name: Name of the backup.
         run: Name of the reading workflow, for messages.
-        lingers: Whether to keep the lease after the block succeeds, for a later step that continues reading within
-            EXPIRES_AFTER.
+        lingers: Whether to keep the lease after the block succeeds. It then protects the backup for another
+            `EXPIRES_AFTER`, so that a later step can continue reading.
         beat_seconds: Interval between renewals.
 
     Raises:

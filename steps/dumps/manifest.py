@@ -69,13 +69,14 @@ class Manifest:
         name: Name of the backup and of its folder.
         server: UUID of the source server.
         pod: Pod of the source server.
-        gtid_executed: Exact GTID set of a dump's data. For a physical backup, the donor's set before the copy.
+        gtid_executed: Exact GTID set of a dump's data. For a physical backup, the clone donor's GTID set before the
+            copy started.
         begin: Time of the snapshot, in ISO 8601 format and UTC.
         end: Time when all other files had been written, in the same format.
         tables: Row count by schema and table.
         keyless: Tables without a key, as ``schema.table``. Group Replication rejects their rows.
         files: Entry for every file of the backup except the manifest, by name.
-        method: "tiphys", "physical", or "operator" if the operator wrote the dump, whose row counts may be unknown.
+        method: "tiphys", "physical" or "operator". An operator dump may have no row counts.
         encryption: Encryption parameters, or None if the backup is not encrypted.
         program: Name and version of the program that wrote the manifest.
         include: Include patterns, or empty if the backup was not limited.
@@ -83,7 +84,8 @@ class Manifest:
         settings: Server settings that affect loading or replay. Older backups have none.
         cluster_spec: The source's InnoDBCluster as read from the file, or None if it was not stored. It is validated
             only when it is used (see :mod:`steps.mysql.source_spec`).
-        gtid_after: The donor's GTID set after a physical backup. The data's set is between `gtid_executed` and this.
+        gtid_after: For a physical backup, the donor's GTID set after the copy. The copied data contains all of
+            `gtid_executed` and nothing beyond `gtid_after`.
         physical: The description of a physical backup (see :class:`steps.physical.stored.Recording`), or None.
     """
 
@@ -161,7 +163,7 @@ class Manifest:
                 **({PHYSICAL: self.physical} if self.physical else {}),
             }
         )
-        # Serialize one file entry at a time. Serializing them together would use 300 MiB for 30,000 tables.
+        # Serialize the file entries one at a time. A single call would need 300 MiB of memory for 30,000 tables.
         content = io.BytesIO()
         content.write(head.removesuffix(b"\n}") + b',\n    "files": {')
         for number, name in enumerate(sorted(self.files)):

@@ -187,7 +187,8 @@ class _MetadataReader:
                 f"{self.source.place} contains the file {name}, which is not listed in {MANIFEST}. Restore from a "
                 "different backup."
             )
-        # Skip the hash for an encrypted file: it is a hash of the ciphertext, and decryption has verified the content.
+        # Skip this check for an encrypted file. The manifest's hash is of the ciphertext, and decryption has already
+        # authenticated the content.
         if expected and not self.encrypted and hashlib.sha256(content).hexdigest() != expected.sha256:
             raise InvalidDump(
                 f"The SHA-256 of {name} does not match the manifest. The backup is damaged. Restore from a "
@@ -240,7 +241,7 @@ def read_plan(
         )
     chosen = {schema: frozenset(t for s, t in tables if s == schema) for schema, _ in tables if schema not in only}
     names = [name for name in loadable if name in only or name in chosen or not (only or chosen)]
-    # The number of JSON files is an upper bound on the number of tables.
+    # Use the number of JSON files as the progress total. It is an upper bound on the number of tables.
     # The end of this phase is not logged, because the phase is usually short.
     bar = Progress("backup metadata", sum(file.endswith(".json") for file in reader.sizes), "tables")
     with ThreadPoolExecutor(CONCURRENCY) as pool:

@@ -1,7 +1,7 @@
 """Builds the MySQLBackup that requests a dump from the operator, and the Secret with its S3 credentials.
 
-The fields follow `mysql.oracle.com/v2` in operator 9.1.0-2.2.2. Two facts are missing from its schema. An inline
-profile needs a `name`, and with `addTimestampToBackupDirectory: false` the dump's folder is named after the
+The fields follow `mysql.oracle.com/v2` in operator 9.1.0-2.2.2. The CRD's schema does not document two rules. An inline
+backup profile needs a `name`, and with `addTimestampToBackupDirectory: false` the dump's folder is named after the
 MySQLBackup.
 """
 
@@ -79,7 +79,8 @@ def new_mysqlbackup(
         workflow: Name of the requesting workflow, or empty.
         administrator: The cluster's administrator account. Like the operator's accounts, it is excluded from the dump.
     """
-    # The operator does not support wildcards, so accounts with generated names are dumped. A restore skips them.
+    # The operator cannot exclude accounts by wildcard, so system accounts with generated names end up in the dump. A
+    # restore skips those accounts.
     users = [user for user in (*SYSTEM_USERS, administrator) if "*" not in user]
     prefix = settings.prefix + FOLDER
     s3 = {"bucketName": settings.bucket, "prefix": prefix, "config": secret_name(name), "profile": PROFILE}
@@ -118,8 +119,8 @@ def dump_options(include: Sequence[str], exclude: Sequence[str], threads: int) -
             f"method=operator can include only whole schemas, not {tables[0]!r}. Include the schema (in backticks if "
             "its name contains a dot) and exclude its other tables, or use method=tiphys."
         )
-    # Exclude the schemas that every cluster has its own copy of. A restore would skip them anyway.
-    # MySQL Shell would also write the `tiphys` schema's metadata to tiphys.json, the name of our manifest.
+    # Exclude the internal schemas, which every cluster has and a restore would skip anyway.
+    # Dumping the `tiphys` schema would also create a file named tiphys.json, which collides with our manifest.
     excluded_schemas = [
         "mysql_innodb_cluster_metadata",
         "tiphys",

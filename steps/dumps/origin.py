@@ -15,7 +15,7 @@ OPERATOR_REQUESTS = "asked"
 """Bucket folder with one marker object for each unfinished backup that is encrypted or made by the operator."""
 
 NAMESPACE_FIELD = "tiphysNamespace"
-"""The JSON field that holds an unfinished backup's namespace, in a request marker or in ``@.json``."""
+"""The JSON field that holds an unfinished backup's namespace, in its marker object or in ``@.json``."""
 
 BACKUP_NAME = re.compile(r"(?P<cluster>[a-z]([a-z0-9-]*[a-z0-9])?)-\d{8}-\d{6}")
 """Matches the names of backups that Tiphys creates."""
@@ -24,8 +24,9 @@ BACKUP_NAME = re.compile(r"(?P<cluster>[a-z]([a-z0-9-]*[a-z0-9])?)-\d{8}-\d{6}")
 def origin_of(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str]:
     """Return whether Tiphys started a backup, and the namespace that it was started in (empty if unknown).
 
-    Operator backups and encrypted backups are recognized by their marker object, although earlier versions wrote none
-    for encrypted backups. Any other backup is recognized by its ``@.json``, or by its name if that file is missing.
+    First look for a marker object, which Tiphys writes for operator backups and (except in earlier versions) for
+    encrypted backups. If there is no marker, inspect ``@.json``. If that file is missing too, check whether the
+    backup's name has the format that Tiphys uses.
     """
     marker = f"{OPERATOR_REQUESTS}/{name}"
     if marker in bucket.keys(marker):
@@ -35,7 +36,8 @@ def origin_of(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str
     try:
         if backup_prefix(name) + INSTANCE in keys:
             content = bucket.get(backup_prefix(name) + INSTANCE)
-            # Only Tiphys encrypts this file. Its namespace cannot be read without the data key in tiphys.json.
+            # An encrypted @.json must come from Tiphys. The namespace stays unknown, because the key to decrypt the
+            # file would be in tiphys.json, which an unfinished backup lacks.
             if content.startswith(MAGIC):
                 return True, ""
             instance = loads(INSTANCE, content)

@@ -21,7 +21,8 @@ from steps.mysql.connection import query
 SCHEMA = "tiphys"
 """The schema that contains the restore's state tables.
 
-Drills also keep their ledger in this schema, and drop the schema only if it contains nothing else.
+Failure drills also keep their table of test writes in this schema. They drop the schema only if it contains no other
+tables.
 """
 
 LOCK = "tiphys.restore"
@@ -30,12 +31,12 @@ LOCK = "tiphys.restore"
 PHASES = ("aside", "tables", "rows", "indexes", "objects", "done")
 """The phases of a restore, in order.
 
-In these phases, the restore moves replaced objects aside, creates schemas and tables, loads rows, adds deferred
-indexes, and creates views, routines, triggers, events and grants.
+``aside`` moves conflicting objects out of the way, ``tables`` creates schemas and tables, ``rows`` loads the data,
+``indexes`` adds the deferred indexes, and ``objects`` creates views, routines, triggers, events and grants.
 """
 
 ROLLING_BACK, ROLLED_BACK = "retreat", "undone"
-"""The phases of a failed restore while it is rolling back and after it has rolled back.
+"""The two phases of a failed restore: rollback in progress, and rollback finished.
 
 A rollback puts back the objects that the restore moved aside.
 """
@@ -101,7 +102,7 @@ class Restore:
         invisible_key: Whether tables without a key get an invisible primary key.
         accounts: Accounts that were missing at the start, or None if accounts have not been checked yet.
         workflow: Workflow that started the restore.
-        gtids: "wanted" if the cluster should adopt the backup's GTID set, and later the result of adopting it.
+        gtids: "wanted" if the cluster should adopt the backup's GTID set. The outcome replaces this value later.
         failure: Reason why the restore is being rolled back.
         seconds: Elapsed time of the restore, as measured by the server.
     """
@@ -161,7 +162,9 @@ def find_resumable(
     replace: bool = False,
     missing_tables: Collection[str] = (),
 ) -> Restore | None:
-    """Return the restore that this run should resume or has already finished, or None if a new restore is needed.
+    """Return the recorded restore to resume, or None if a new restore is needed.
+
+    If this run has already finished the restore, that finished restore is returned.
 
     Args:
         found: Restores recorded on the cluster, newest first.
@@ -177,7 +180,7 @@ def find_resumable(
     scope = plan.scope
     conflicts = scope.conflicts(there)
     matching = [r for r in found if r.fingerprint == plan.fingerprint and r.scope == scope]
-    # A matching workflow name is not enough, because names can be reused. The restored objects must still exist.
+    # Workflow names can be reused, so treat a restore as finished by this run only if its objects still exist.
     expected_tables = [table.meta for table in plan.tables if table.name not in missing_tables]
     present = all((table.schema, table.table) in there.tables for table in expected_tables)
     present = present and scope.schemas <= there.schemas
@@ -200,7 +203,8 @@ def find_resumable(
         leftovers = other.scope.conflicts(there)
         if other.phase == ROLLING_BACK and other in matching:
             return other
-        # Ignore an unfinished restore if its objects have been dropped and it has nothing left to move back.
+        # Ignore an unfinished restore whose objects have since been dropped, unless it was interrupted while moving
+        # existing objects aside or moving them back.
         if not leftovers and other.phase not in ("aside", ROLLING_BACK):
             continue
         remedy = f"drop {', '.join(leftovers)} and run the restore again" if leftovers else "run it again"
@@ -244,7 +248,8 @@ def begin_restore(
         invisible_key: Whether tables without a key get an invisible primary key.
         accounts: Accounts in the dump that the cluster does not have yet.
         gtids: "wanted" if the cluster should adopt the backup's GTID set.
-        aside: The `kind`, `schema`, `name`, `away` and `back` fields of each conflicting object to move aside.
+        aside: One entry per conflicting object: its type, schema and name, the SQL that moves it aside, and the SQL
+            that moves it back.
         restore_id: ID to use. One is generated if this is empty.
         staged: Whether the restore loads into staging schemas.
     """
@@ -305,7 +310,7 @@ def begin_restore(
 
 
 def add_moves(connection: Any, restore: Restore, moves: Iterable[Sequence[str]]) -> None:
-    """Append rows to a restore's record of replaced objects."""
+    """Record more objects that a restore moves aside, in the ``restore_aside`` table."""
     last = f"SELECT COALESCE(MAX(number), -1) FROM {SCHEMA}.restore_aside WHERE restore_id = %s"
     for number, move in enumerate(moves, query(connection, last, [restore.id])[0][0] + 1):
         query(
@@ -317,9 +322,10 @@ def add_moves(connection: Any, restore: Restore, moves: Iterable[Sequence[str]])
 
 
 def swap_markers(restore: Restore) -> tuple[tuple[str, str], tuple[str, str]]:
-    """Return the names of the marker table before and after the swap.
+    """Return the marker table's names before and after the staged tables are swapped with the live tables.
 
-    This empty table is renamed in the same statement as the others, so its name shows whether the swap has happened.
+    The marker is an empty table that the swap's RENAME TABLE statement also renames. Its current name therefore shows
+    whether the swap has happened.
     """
     return (SCHEMA, f"tiphys_{restore.id[:8]}_pending"), (SCHEMA, f"tiphys_{restore.id[:8]}_swapped")
 
@@ -368,7 +374,8 @@ def loaded_rows(connection: Any, restore: Restore) -> dict[str, int]:
 def lock_chunk(connection: Any, restore: Restore, chunk: ChunkFile) -> tuple[int, int, bool]:
     """Lock a chunk's row in the open transaction, and return its loaded bytes, loaded rows and done flag.
 
-    If a killed process still has a commit in flight, the lock waits for it, so that its result is seen.
+    If a killed process still has a commit in flight, taking the lock waits for that commit, so the returned values
+    include it.
 
     Raises:
         StepError: The row does not exist, because another restore has replaced this one.

@@ -1,7 +1,7 @@
 """Converts a result set from the MySQL wire protocol directly to dump lines, using LuaJIT to parse the packets.
 
-The server sends separate columns, which costs it a third as much as concatenating them. Rows of any length pass through
-fixed-size buffers. The parser in ``rows.lua`` is fifteen times as fast as a Python loop.
+Lines are built on the client, because building them with CONCAT would triple the server's work. Rows of any length pass
+through fixed-size buffers. The parser in ``rows.lua`` is fifteen times as fast as a Python loop.
 """
 
 from __future__ import annotations

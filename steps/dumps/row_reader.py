@@ -23,7 +23,8 @@ SESSION_SQL = (
 )
 """Session settings that `read_rows` requires on every dump connection.
 
-They allow comparisons with invalid dates in keys, and override global settings that would omit rows, columns or quotes.
+They allow key comparisons with invalid dates. They also override global settings that would limit the rows returned,
+hide a generated invisible primary key, or leave identifiers unquoted in SHOW CREATE.
 """
 
 
@@ -50,7 +51,7 @@ class TableSource:
 
     @property
     def origin(self) -> str:
-        """The table reference for FROM. It forces the primary key, which is InnoDB's storage order."""
+        """The table reference for FROM. It forces the primary key index, so that rows are read in storage order."""
         return f"{self.name} FORCE INDEX (PRIMARY)" if self.key else self.name
 
     @property

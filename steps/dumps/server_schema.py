@@ -150,7 +150,8 @@ def check_include(catalog: list[SchemaInfo], selection: Selection, there: Existi
         there: All objects on the server, which are used to suggest similar names.
 
     Raises:
-        BadParameters: The check failed. The backup would otherwise look complete without the requested data.
+        BadParameters: A name does not exist, or nothing matches. Without this error, the backup would succeed but lack
+            the requested data.
     """
     if not selection.include:
         return
@@ -265,7 +266,7 @@ class _TableFacts:
         name = str(row[0])
         columns = [known.setdefault(column, column) for column in parse_columns(self._columns[name])]
         indexes = self._indexes[name]
-        # Rule out indexes with a nullable column or a functional key part (no column name) as the table's key.
+        # An index cannot replace the primary key if it has a nullable column or a functional key part (no column name).
         nullable = {str(index) for index, column, null, _, _ in indexes if null == "YES" or column is None}
         primary = [(column, part, direction) for index, column, _, part, direction in indexes if index == "PRIMARY"]
         return TableInfo(

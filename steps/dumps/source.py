@@ -119,7 +119,10 @@ class FolderSource(_DecryptingSource):
 
 
 class S3Source(_DecryptingSource):
-    """A dump under a bucket prefix, which must end with a slash. `keyring` replaces the keys in the environment."""
+    """A dump under a bucket prefix, which must end with a slash.
+
+    If `keyring` is given, it is used instead of the encryption keys in the environment.
+    """
 
     def __init__(self, bucket: Bucket, prefix: str, keyring: Keyring | None = None) -> None:
         super().__init__(keyring)

@@ -24,14 +24,14 @@ RESULTS = {
     "innodb_file_per_table": "ON",
     "innodb_ft_enable_stopword": "ON",
 }
-"""Variables that change what a statement creates or computes, and that the binary log does not record."""
+"""Variables that affect a statement's result but are not recorded in the binary log."""
 LIMITS = {
     "innodb_strict_mode": "ON",
     "log_bin_trust_function_creators": "OFF",
     "max_allowed_packet": "67108864",
     "restrict_fk_on_non_standard_key": "ON",
 }
-"""Variables that only determine whether the server rejects a statement."""
+"""Variables that can make the server reject a statement, but do not change its result."""
 TRANSACTION_LIMIT = "group_replication_transaction_size_limit"
 DEFAULTS = {**INITIAL, **FULL_TEXT, **RESULTS, **LIMITS, TRANSACTION_LIMIT: "150000000", "partial_revokes": "OFF"}
 

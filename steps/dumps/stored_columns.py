@@ -184,7 +184,10 @@ def find_time_zone(connection: Any, schema: str, table: str, columns: Sequence[Z
 
 
 def _candidates(connection: Any) -> Iterator[str]:
-    """Yield candidate time zones, most likely first. Offsets precede names, because every server supports them."""
+    """Yield candidate time zones, most likely first.
+
+    UTC offsets come before named zones, because offsets work on every server.
+    """
     yield UTC
     (global_zone,) = query(connection, "SELECT @@global.time_zone")[0]
     yield from [] if global_zone == "SYSTEM" else [str(global_zone)]

@@ -14,7 +14,7 @@ _ESCAPED = {b"0": b"\0", b"n": b"\n", b"r": b"\r", b"Z": b"\x1a"}
 
 
 def read_exact_definition(connection: Any, schema: str, table: str) -> str:
-    """Return the output of SHOW CREATE TABLE with the literals in expressions intact.
+    """Return the output of SHOW CREATE TABLE without corrupting the string literals in its expressions.
 
     The server normally treats this text as utf8mb3, and replaces emoji and bytes of other character sets with question
     marks.

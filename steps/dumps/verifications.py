@@ -27,10 +27,12 @@ class Verification:
         verdict: PASS, FAIL or another verdict of the verification.
         at: Time when the verification finished.
         rto_seconds: Duration of the restore, or None if it did not finish.
-        rpo_seconds: Age of the backup when it was verified.
+        rpo_seconds: Seconds of writes that a recovery would have lost. Without a verified binlog archive, this is the
+            backup's age when it was verified.
         report: Key of the report in the bucket.
         full: Whether the backup was restored. Otherwise only its files were checked.
-        sound: Whether the backup itself was intact. A FAIL can also mean that a budget was exceeded.
+        sound: Whether the backup itself was intact. This can be true despite a FAIL, for example if the restore
+            exceeded its time limit.
     """
 
     verdict: str
@@ -54,8 +56,8 @@ def read_verifications(
 ) -> dict[str, Verification]:
     """Return the latest verification of each backup, by backup name.
 
-    A full verification takes precedence over a later one that checked only the files and found no damage. If S3 refuses
-    to return a record, the name of its backup is added to `refused`. If `keys` is given, only those records are read.
+    A files-only verification that found no damage does not supersede an earlier full verification. If S3 refuses to
+    return a record, the name of its backup is added to `refused`. If `keys` is given, only those records are read.
     """
     if keys is None:
         keys = [item.key for item in list_objects(bucket, f"{VERIFICATIONS}/") if item.key.endswith(".json")]

@@ -71,7 +71,8 @@ class Bucket(Layered):
         """Return the bucket that is configured by the environment variables in `steps.s3.settings.VARIABLES`.
 
         Args:
-            connections: Connections that the caller's own threads use. The pool also has room for one `map_ahead`.
+            connections: Number of connections that the caller's threads need. The pool is made larger than this, so
+                that one `map_ahead` call can run at the same time.
 
         Raises:
             BadParameters: A setting is missing or invalid.

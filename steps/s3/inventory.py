@@ -1,7 +1,7 @@
 """Listing and deleting objects and incomplete multipart uploads. Timestamps use the S3 server's clock.
 
-If the bucket has a key prefix, object listings also include the objects stored without it. The other functions affect
-only keys under the prefix.
+If a key prefix is configured, object listings also include objects that were stored without the prefix. Deletions and
+operations on multipart uploads apply only to keys under the prefix.
 """
 
 from __future__ import annotations

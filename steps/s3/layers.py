@@ -22,8 +22,8 @@ class Layered(ABC):
     """Maps keys to a bucket's two layers: the objects stored under its key prefix, and those stored without it.
 
     Attributes:
-        prefix: Key prefix with a trailing slash, or an empty string. It is prepended to every key that does not
-            already start with it. Argo's artifact keys, for example, include the prefix.
+        prefix: Key prefix with a trailing slash, or an empty string. It is prepended to every key, except keys that
+            already include the prefix, such as Argo's artifact keys.
         unprefixed: The layer of objects that were stored without a prefix, or None if there is only one layer.
     """
 
@@ -49,14 +49,17 @@ class Layered(ABC):
         return key if key.startswith(self.prefix) else self.prefix + key
 
     def relative_key(self, full_key: str, listed: str) -> str:
-        """Strip the bucket's key prefix from `full_key`, unless the listed prefix (`listed`) also starts with it."""
+        """Strip the bucket's key prefix from a key in a listing, unless the caller included that prefix in `listed`."""
         return full_key if listed.startswith(self.prefix) else full_key.removeprefix(self.prefix)
 
     def url(self, key: str = "") -> str:
         return f"s3://{self.name}/{self.full_key(key)}"
 
     def holder(self, prefix: str) -> Self:
-        """Return the bucket's unprefixed view if only that view has objects under `prefix`, and `own` otherwise."""
+        """Return the view of the bucket that contains the objects under `prefix`.
+
+        This is `own`, the view under the bucket's key prefix, unless the objects exist only without the key prefix.
+        """
         if self.unprefixed is not None and not self.own.keys(prefix):
             with self.tolerating_denial(self.unprefixed):
                 if self.unprefixed.keys(prefix):
@@ -82,10 +85,10 @@ class Layered(ABC):
                 )
 
     def each_layer(self, prefix: str, request: Callable[[Self], _T], action: str = "read") -> list[_T]:
-        """Call `request` for the unprefixed objects and then for the prefixed objects (`own`), and return the results.
+        """Call `request` on the bucket's unprefixed view and then on its prefixed view, and return the results.
 
-        The unprefixed objects are skipped if access to them is denied, or if `prefix` starts with the bucket's key
-        prefix.
+        The unprefixed view is skipped if access to it is denied, or if the `prefix` argument already includes the
+        bucket's key prefix.
         """
         results = []
         if self.unprefixed is not None and not prefix.startswith(self.prefix):
@@ -94,7 +97,7 @@ class Layered(ABC):
         return [*results, request(self.own)]
 
     def read(self, key: str, request: Callable[[str], _T]) -> _T:
-        """Call `request` with the object's full key, first with the bucket's key prefix and then without it.
+        """Call `request` with the prefixed key. If that object does not exist, try the key without the prefix.
 
         Raises:
             ObjectNotFound: The object was not found in either place.

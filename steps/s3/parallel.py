@@ -9,7 +9,7 @@ from itertools import islice
 from typing import TypeVar
 
 THREADS = 32
-"""Number of concurrent requests. At 30 ms per request, a process is CPU-bound before it reaches this limit."""
+"""Number of concurrent requests. More would not help: at 30 ms per request, the process is already CPU-bound."""
 WINDOW = 2 * THREADS
 """Maximum number of results that are computed ahead of the caller."""
 

@@ -157,7 +157,7 @@ class Settings:
         config = Config(
             s3={"addressing_style": style},
             retries={"mode": "standard", "total_max_attempts": 1},
-            # urllib3 also applies the connect timeout to each block that it sends.
+            # urllib3 also uses this timeout for sending each block of a request body.
             connect_timeout=min(self.timeout, 15.0),
             read_timeout=self.timeout,
             max_pool_connections=connections,

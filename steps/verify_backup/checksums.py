@@ -1,8 +1,8 @@
 """Table checksums that the server computes, one key range at a time.
 
 The checksum of a range consists of its row count and the sum of its row hashes (64 bits of SHA-256). A sum is used
-because duplicate rows would cancel out under XOR. Rows are encoded unambiguously for hashing. The encoding differs from
-the dump's, so that values corrupted by the dump are detected too.
+because duplicate rows would cancel out under XOR. Rows are encoded unambiguously for hashing. This encoding is
+independent of the dump format, so that a bug in the dump's encoding shows up as a mismatch.
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ def read_checksum(connection: Any, table: TableSource, keys: KeyRange) -> Checks
     sizes = [_size_sql(column) for column in table.columns]
     size = " + ".join([str(1 + 8 * sizes.count("8")), *(each for each in sizes if each != "8")])
     found = query(connection, f"SELECT COUNT(*), SUM({number}), SUM({size}) FROM {table.origin}{table.where(keys)}")
-    # Check the warnings, because the server hashes an empty string instead of failing if a JSON value is too long.
+    # If a JSON value is too long, the server hashes an empty string and only issues a warning. Treat that as an error.
     for _, code, message in query(connection, "SHOW WARNINGS"):
         if code == _PACKET_OVERFLOW:
             raise UnhashableRow(f"{message}; raise max_allowed_packet")
@@ -133,7 +133,7 @@ class _Walker:
             high = tuple(parse_value(column, as_text(value)) for column, value in zip(self._key, found[0], strict=True))
             if high != low:
                 return high
-            rows *= 2  # Many rows share this key prefix, so widen the range.
+            rows *= 2  # Both bounds have the same leading key values, so look further ahead.
         return ()
 
     def add(self, checksum: Checksum) -> None:
@@ -143,7 +143,7 @@ class _Walker:
             fitting = int(self._range_bytes * checksum.rows / checksum.size)
             self._rows = max(1, min(fitting, 16 * checksum.rows, MAX_ROWS))
         else:
-            self._rows *= 2  # The range is empty because its bounds are equal under the key's collation.
+            self._rows *= 2  # The bounds were equal under the key's collation, so widen the next range.
 
 
 def checksum_snapshot(
@@ -151,7 +151,8 @@ def checksum_snapshot(
 ) -> list[TableChecksums]:
     """Checksum tables over connections that share a snapshot, and end their transactions.
 
-    A table's metadata lock is released after each range, so DDL never waits for the rate limit.
+    A table's metadata lock is released after each key range, so a reader does not block DDL while it sleeps for the
+    rate limit.
 
     Raises:
         mysql.connector.Error: The server is unavailable or has ended a transaction.

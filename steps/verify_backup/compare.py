@@ -38,7 +38,7 @@ LiveCluster = Callable[[], tuple[Mapping[str, str], Credentials]]
 
 MAX_SNAPSHOTS = 3
 ARCHIVE_SECONDS = 120.0
-"""Seconds to wait for a stalled binlog archive to make progress, in addition to the archiver's allowed lag."""
+"""Seconds to wait for a stalled binlog archive to make progress. The archiver's maximum lag is added to this."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -64,7 +64,7 @@ def wait_for_archive(archive: Archive, gtids: GtidSet) -> GtidSet:
 
 
 class SourceComparison:
-    """Recovers a restored backup from its binlog archive, and compares the result with the source cluster.
+    """Replays the binlog archive on a restored backup, and compares the result with the source cluster.
 
     Args:
         archive: The binlog archive to replay on top of the backup.
@@ -119,7 +119,10 @@ class SourceComparison:
         self.result = replace(self.result, seconds=round(time.monotonic() - started, 3))
 
     def _read_source(self) -> SourceSnapshot | StepError:
-        """Return a new source snapshot, or the error if that fails. Raise errors from the archive or the copy."""
+        """Take a new snapshot of the source cluster.
+
+        An error on the source is returned. An error in the binlog archive or the restored copy is raised.
+        """
         options, history = self._options, self._archive.history
         archived = self._archive.extent().last.known
         with self._copy.session() as connection:
@@ -175,14 +178,15 @@ class SourceComparison:
     def _compare_rows(
         self, source: SourceSnapshot, names: list[ObjectName], connections: list[Any]
     ) -> dict[ObjectName, str]:
-        """Compare the rows of tables. Return the tables that need another snapshot, each with the reason."""
+        """Compare the rows of the named tables. Return the tables to retry in a new snapshot, each with the reason."""
         by_ddl = "DDL changed it while it was read"
         errors = {name: source.checksums[name].error for name in names}
         uncompared = {name: by_ddl if name in source.changed else error for name, error in errors.items() if error}
         readable = [name for name in names if name not in uncompared]
         copies = checksum_again(connections, [source.checksums[name] for name in readable])
         for name, copy in zip(readable, copies, strict=True):
-            # Count the rows separately, to detect rows that the key ranges miss on both servers.
+            # Also count the copy's rows. If the key ranges missed some rows on both servers, the checksums alone would
+            # still match.
             rows = 0 if copy.error else int(query(connections[0], f"SELECT COUNT(*) FROM {name}")[0][0])
             detail = describe_rows(source.checksums[name], copy, rows)
             if detail and name in source.changed:

@@ -84,9 +84,9 @@ def replay_problems(replay: ReplayResult | None) -> list[str]:
 
 
 def describe_recovery(replay: ReplayResult | None, summary: ComparisonSummary) -> str:
-    """Return the clause about the binlog replay and the comparison for the summary sentence, or "" if there is none.
+    """Describe the outcome of the binlog replay and the source comparison, or return "" if there is none.
 
-    The clause follows the words "the backup restores".
+    The result is a clause that follows "the backup restores" in the report's summary sentence.
     """
     if replay and replay.problem:
         return "but its binlog archive cannot recover it to the present"

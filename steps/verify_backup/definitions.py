@@ -113,7 +113,10 @@ def read_collations(connection: Any) -> dict[str, str]:
 
 
 def normalize(kind: str, made: Iterable[Statement], collations: Mapping[str, str]) -> str:
-    """Reduce an object's SQL to its CREATE statement and stored settings, in a form that can be compared."""
+    """Normalize an object's SQL for comparison.
+
+    Only the CREATE statement and the settings that are stored with the object, such as `sql_mode`, are kept.
+    """
     texts = []
     for statement in made:
         sql = _MARKS.sub("", statement.sql).strip()
@@ -130,9 +133,10 @@ def normalize(kind: str, made: Iterable[Statement], collations: Mapping[str, str
 
 
 def _with_collations(sql: str, collations: Mapping[str, str]) -> str:
-    """Rewrite a CREATE TABLE statement so that a column has COLLATE only if it differs from the table's.
+    """Rewrite a CREATE TABLE statement so that columns with the table's default collation have no COLLATE.
 
-    MySQL shows a column's character set, its collation or both, depending on how the column was declared.
+    This makes equivalent definitions identical. MySQL shows a column's character set, its collation or both, depending
+    on how the column was declared.
     """
 
     def collation(found: re.Match[str]) -> str:

@@ -97,7 +97,7 @@ def mismatch(expect: Any, rows: Sequence[Sequence[Any]], moment: datetime, writt
     value = rows[0][0]
     if isinstance(expect, str) and (aged := _AGED.fullmatch(expect)):
         if is_equal(expect, value):
-            return ""  # The query returned the literal text of `expect`.
+            return ""  # The result matches `expect` as plain text, so do not interpret it as an age.
         if (seconds := _parse_age(aged[2])) is not None:
             return _age_differs(value, aged[1].lower(), seconds, moment)
         if _time(value) is not None:

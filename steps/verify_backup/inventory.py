@@ -35,7 +35,7 @@ _COLUMNS = (
     f" FROM {_USER_COLUMNS} GROUP BY 1, 2"
 )
 _ENCODED = re.compile(r"@(?:[0-9a-f]{4}|..)")
-"""A special character in MySQL's file name encoding, which InnoDB uses for table names."""
+"""Matches an escaped character, such as ``@002d``, in the file name encoding that InnoDB uses for table names."""
 
 
 class ObjectName(NamedTuple):
@@ -58,7 +58,7 @@ class TableVersion(NamedTuple):
 
 @dataclass(frozen=True)
 class Inventory:
-    """Everything on a server that is compared, except rows.
+    """A server's definitions and accounts, for comparison with another server.
 
     Attributes:
         definitions: The SQL of each schema, table, view, routine, trigger, event and library.
@@ -78,7 +78,7 @@ class Inventory:
     second_passwords: tuple[str, ...]
 
     def rows_of(self, name: ObjectName) -> TableSource:
-        """Return a table's description with only its stored columns."""
+        """Return the `TableSource` for reading a table's rows, without its virtual columns."""
         table = self.tables[name]
         stored = tuple(
             column for column in table.columns if (table.schema, table.name, column.name) not in self.virtual
@@ -134,7 +134,8 @@ def read_versions(connection: Any, tables: Iterable[ObjectName]) -> dict[ObjectN
 
     The fingerprint includes InnoDB's table IDs, which reveal changes that column definitions do not: swapped tables,
     exchanged or truncated partitions, and a column that was dropped and added again. Tables whose names differ only in
-    case or special characters are not distinguished, which at worst causes an extra snapshot.
+    case or in special characters are treated as one table when these IDs are looked up. At worst, an unchanged table
+    then appears changed and is compared again in an extra snapshot.
     """
     query(connection, SESSION_SQL)
     columns = {(as_text(schema), as_text(table)): int(total) for schema, table, total in query(connection, _COLUMNS)}

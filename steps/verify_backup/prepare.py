@@ -187,7 +187,7 @@ def verify_prepare(
 
 
 def check_comparison(cluster: str, mode: str, compare: str, server: str | None, rate_limit: float) -> None:
-    """Raise BadParameters if the compare=source parameters conflict, or `server` cannot belong to the cluster."""
+    """Raise BadParameters if the `compare=source` parameters conflict, or `server` is not a valid server name."""
     if compare == "source" and mode != "full":
         raise BadParameters(f"compare=source needs a restore, and mode={mode} only reads the files. Set mode=full.")
     if compare != "source" and (server or rate_limit):

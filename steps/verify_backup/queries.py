@@ -33,7 +33,8 @@ class UserQuery:
     Attributes:
         sql: A single statement.
         expect: See :mod:`steps.verify_backup.expectations`.
-        written: `expect` before YAML's type conversion, if that differs. The result may match either value.
+        written: The value of `expect` as written, if YAML's type conversion changed it. The query passes if its result
+            matches either `expect` or `written`.
     """
 
     name: str
@@ -142,7 +143,7 @@ def _run_query(target: Target, user_query: UserQuery, snapshot_time: datetime, t
         try:
             rows, bad = _rows(connection, user_query.sql)
             if time.monotonic() - started >= timeout:
-                # Check the elapsed time, because an interrupted SLEEP() returns 1 instead of failing.
+                # A query can time out without an error. For example, an interrupted SLEEP() returns 1.
                 bad = f"the query timed out after {timeout:g} s"
             answer_text = format_answer(rows)
             bad = bad or mismatch(user_query.expect, rows, snapshot_time, user_query.written)

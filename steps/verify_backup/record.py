@@ -32,7 +32,7 @@ class VerificationRequest:
         namespace: The namespace of both the source cluster and the scratch cluster.
         cluster: The source cluster of the backup.
         place: The backup's location, as ``s3://bucket/prefix``.
-        mode: objects or full.
+        mode: "objects" to check only the files, or "full" to also restore the backup.
         started_at: ISO timestamp.
         program: The version of Tiphys.
         problem: Error from reading tiphys.json, if any. The fields from `moment` to `keyless` are then empty.
@@ -51,7 +51,8 @@ class VerificationRequest:
         max_age: Limit for the backup's age in seconds, or None.
         queries_from: The ConfigMap with the user-defined queries. Empty if there is none.
         binlogs: Whether the binlog archive is replayed after the checks.
-        compare: backup, or source to also compare the recovered data with the live cluster.
+        compare: "backup" to compare the restored data with the backup, or "source" to also compare it with the live
+            cluster.
         compare_server: The value of the parameter compare-server. Empty for the default.
         rate_limit: MB of rows per second to read on that server, or 0 for no limit.
         cluster_spec: The InnoDBCluster stored in the backup, as JSON. Empty if there is none.
@@ -138,7 +139,7 @@ class RestoreResult:
         started_at: ISO timestamp of the start of the last attempt.
         ended_at: ISO timestamp of the end of the last attempt.
         error: The error message. Empty if the restore succeeded.
-        refused: Whether the restore refused to start, which does not count against the backup.
+        refused: Whether the restore refused to start. A refusal does not mean that the backup is damaged.
     """
 
     started_at: str
@@ -230,7 +231,7 @@ class Comparison:
         lock_seconds: The longest time for which the source's instance lock was held.
         uncompared: Tables whose rows could not be compared.
         reason: The reason why the comparison did not run, or left tables uncompared.
-        expected: The documented exceptions that apply to this cluster, as sentences.
+        expected: The known, documented differences that were found and tolerated, as sentences.
     """
 
     server: str = ""
@@ -258,9 +259,9 @@ class ReplayResult:
         last_committed: ISO timestamp of that transaction's commit.
         missing: The GTID set that the live cluster had and the archive lacked, just before the replay.
         rpo_seconds: Age of the oldest transaction in `missing` at that time. 0 if there was none, None if unknown.
-        problem: The reason why the archive cannot recover to the present. Empty if it can.
+        problem: The reason why a recovery to the present is not possible with this archive. Empty if it is possible.
         notes: Remarks that do not affect the verdict.
-        incomplete: The objects that an incomplete recovery reported. Empty if the recovery was complete.
+        incomplete: The objects that could not be recovered completely. Empty if there are none.
         comparison: The result of compare=source. None if it was not requested, or the archive is unusable.
     """
 

@@ -68,20 +68,22 @@ class ScratchRecovery:
         plan = plan_recovery(self._archive.bucket, [self._backup], RecoveryTarget(), keyring, [self._archive])
         if gtids is None:
             return plan
-        # Select by GTID instead of by position, because members can commit independent transactions in any order.
+        # Select transactions by GTID instead of by binlog position, because each member may commit independent
+        # transactions in a different order.
         wanted = gtids - gtids_of(self._backup)
         if lacking := wanted - plan.gtids:
             raise StepError(f"The binlog archive for {self._backup.name} does not contain {lacking}.")
         return replace(plan, gtids=wanted, last=plan.last if plan.last and plan.last.gtid in wanted else None)
 
     def _reopen(self) -> None:
-        """Record that the backup is already loaded, so that `recover` resumes the scratch cluster's recovery."""
+        """Mark the backup as loaded and the recovery as unfinished, so that `recover` only replays binlogs."""
         backup = self._backup
         loaded = RestoreOutputs(backup.name, backup.rows or 0, 0, 0, backup.gtid_executed, "", "", "", "complete", "")
         with self._scratch.session() as connection:
             stop_events(connection)
             query(connection, "SET GLOBAL group_replication_transaction_size_limit = 0")
-            # Save the current settings. The recovery restores them when it ends, which keeps the event scheduler off.
+            # The recovery applies the saved settings when it ends. Save the current ones so that the event scheduler
+            # stays off afterwards.
             current = {name: query(connection, f"SELECT @@global.{name}")[0][0] for name in SETTINGS}
             settings = {name: value for name, value in current.items() if value != "DISABLED"}
             state = read_recovery(connection) or RecoveryState(backup=backup.name, workflow="", settings=settings)

@@ -101,7 +101,7 @@ def check_archive(
                 problem=f"The binlog archive has a gap after this backup: {span.gap} were purged before they "
                 "were archived. Recovery to a later time needs a newer backup."
             )
-        # Measure the RPO first, so that transactions committed during the replay do not count as lost.
+        # Measure the RPO before the replay, or transactions committed in the meantime would be reported as lost.
         rpo = _measure_rpo(extent, live)
         if rpo.problem:
             return rpo
@@ -123,7 +123,7 @@ def check_archive(
 
 
 def _find_history(bucket: Bucket, backup: Backup, *, wait: bool) -> Extent | None:
-    """Return the extent of the binlog archive that can be replayed on a backup, or None if there is no such archive.
+    """Find the binlog archive that can be replayed on a backup. Return the range that it covers, or None.
 
     If `wait` is true, first wait for the archive to catch up with the backup.
     """
@@ -144,7 +144,10 @@ def _forked(reason: str) -> ReplayResult:
 
 
 def _behind_backup(extent: Extent, backup: Backup) -> ReplayResult:
-    """Return the result for an archive that ends before the backup. Only excessive lag is reported as a problem."""
+    """Return the result for a binlog archive that has not reached the backup's snapshot yet.
+
+    This is reported as a problem unless the backup's age is within the archiver's maximum lag.
+    """
     ends = f"The binlog archive ends at {iso(extent.complete_until)}, before this backup"
     if extent.status and time.time() - backup.begin.timestamp() < extent.status.max_lag_seconds:
         return ReplayResult(notes=(f"{ends}, so there was nothing to replay yet.",))

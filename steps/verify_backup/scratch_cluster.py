@@ -1,10 +1,12 @@
-"""Creates and removes the scratch cluster of a verification, which belongs to one workflow and has its label.
+"""Creates and removes a verification's scratch cluster, which is labeled with the workflow that owns it.
 
-Three mechanisms remove it. The workflow owns the cluster and its Secret, the exit handler `verify-remove` deletes them,
-and `reap` deletes them if the workflow was terminated or no longer exists. The volumes hold a copy of the data and
-outlive the cluster, so the cluster is listed in the journal (:mod:`steps.locks.journal`) from before its creation until
-its volumes are deleted. A finalizer would not work, because Oracle's operator overwrites the list of finalizers
-(cluster_api.py, 9.1).
+The exit handler `verify-remove` normally deletes the cluster and its Secret. If the workflow was terminated or no
+longer exists, `reap` deletes them. The cluster and the Secret also have an owner reference to the workflow, so
+Kubernetes garbage-collects them.
+
+The volumes contain a copy of the data and would outlive the cluster. The cluster is therefore recorded in the cleanup
+journal (:mod:`steps.locks.journal`) before it is created, and stays there until its volumes are deleted. A finalizer
+would not work, because Oracle's operator overwrites the list of finalizers (cluster_api.py, 9.1).
 """
 
 from __future__ import annotations
@@ -70,7 +72,8 @@ class VerifyScratchOutputs:
 def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchOutputs:
     """Create the scratch cluster and wait until its servers are ONLINE."""
     request = load_record(VerificationRequest, order)
-    # For a physical backup, verify-restore creates the cluster, because the operator needs that step's address.
+    # For a physical backup, verify-restore creates the cluster instead. The operator clones the data from that step's
+    # pod, so the cluster spec needs the pod's address.
     if request.method == PHYSICAL:
         times = ScratchTimes(request.scratch, now(), now(), version_for(request.server_version), request.servers)
     else:
@@ -198,7 +201,8 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
 def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[Object, Object]:
     """Add the scratch cluster to the journal, and return the InnoDBCluster and the Secret to create."""
     name = order.scratch
-    # Do not overwrite the workflow's entry if another runbook wrote it. That runbook's cleanup removes this cluster.
+    # If another runbook in this workflow already has a journal entry, keep it. That runbook's cleanup also removes the
+    # scratch cluster.
     if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
@@ -224,8 +228,8 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
 
     Args:
         workflow: The owning workflow. A cluster of another workflow is not touched.
-        seconds: Timeout for the servers to stop, and again for the operator to release the cluster. It is extended
-            for pods with a longer grace period.
+        seconds: Timeout for each of two waits: for the servers to stop, and for the operator to remove its finalizers.
+            The first wait is extended if the pods' grace period is longer.
 
     Raises:
         Temporary: A timeout expired. Calling this again continues the removal.
@@ -286,7 +290,7 @@ def orphans(clusters: Collection[Object], phases: Mapping[str, str], over: Colle
     """Return the name and workflow of each scratch cluster whose workflow has ended or no longer exists.
 
     Args:
-        clusters: InnoDBClusters, which must have been listed before the workflows.
+        clusters: The InnoDBClusters. List them before the workflows, or a new workflow's cluster could look orphaned.
         phases: The phase of every workflow, by name.
         over: The phases that mean a workflow has ended.
     """

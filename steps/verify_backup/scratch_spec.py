@@ -60,8 +60,9 @@ def stored_spec(manifest: Manifest) -> str:
 def source_from_backup(kube: Kube, stored: str, backup: str, *, authenticated: bool) -> SourceSpec | None:
     """Return the usable part of the spec stored in a backup, or None. Call this if the source cluster was deleted.
 
-    Anyone with write access to the bucket can modify an unauthenticated spec, and verifications run unattended. Such a
-    spec is therefore not allowed to choose images, accounts or Secrets.
+    The spec in an unencrypted backup is not authenticated, so anyone with write access to the bucket can modify it.
+    Because verifications run unattended, only the volume size and MySQL settings are taken from such a spec, and never
+    images, accounts or Secrets.
     """
     if not stored:
         return None

@@ -29,7 +29,7 @@ class SourceSnapshot:
     """A server's object definitions, accounts and table checksums from one consistent snapshot.
 
     Attributes:
-        versions: The version of every table in the snapshot.
+        versions: The fingerprint of every table in the snapshot, for detecting later DDL.
         changed: Tables that DDL changed or dropped while they were read. Their checksums may be wrong.
         lock_seconds: Time for which the instance lock was held.
     """
@@ -67,7 +67,8 @@ def choose_server(cluster: str, addresses: Mapping[str, str], credentials: Crede
 def wait_until_applied(server: Member, credentials: Credentials, group: str, archived: GtidSet) -> None:
     """Wait until a server has applied all archived transactions.
 
-    A replay cannot be rewound, so the server's snapshot must not be older than the archive.
+    The restored copy is later recovered to a snapshot of this server. A replay cannot be undone, so that snapshot must
+    contain every archived transaction that may have been replayed already.
 
     Raises:
         StepError: The server is not in `group`, or does not catch up in time.
@@ -97,7 +98,7 @@ def read_source(
     """Read definitions and accounts under the instance lock, then release it and checksum the tables.
 
     Args:
-        settled: Tables that were already compared. They are skipped unless their version has changed.
+        settled: Tables that were already compared. They are skipped unless DDL has changed them since.
         parallel: Number of connections that read rows.
         limiter: Limits the bytes of rows read per second.
 

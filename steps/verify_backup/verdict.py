@@ -61,8 +61,8 @@ class Result:
         sentence: A one-sentence summary.
         problems: The reasons for a verdict other than PASS, as sentences.
         notes: Checks that passed, and remarks that do not affect the verdict.
-        sound: Whether the files are intact, the backup restores and the data matches. RTO and age limits, user-defined
-            queries and the binlog archive are ignored. None if unknown.
+        sound: Whether the files are intact, the backup restores and the data matches, or None if that is unknown. RTO
+            and age limits, user-defined queries and the binlog archive do not affect this value.
         rto_seconds: Time from requesting the scratch cluster until its data was usable, or None if it never was.
     """
 
@@ -87,7 +87,10 @@ class Result:
 
     @property
     def rpo_seconds(self) -> float | None:
-        """Seconds of writes that a recovery would lose. Without a verified binlog archive, this is the backup's age."""
+        """The RPO: how many seconds of recent writes a recovery would lose.
+
+        Without a verified binlog archive, this is the backup's age.
+        """
         if self.replay and self.replay.rpo_seconds is not None:
             return self.replay.rpo_seconds
         return self.order.age_seconds if self.order.moment else None
