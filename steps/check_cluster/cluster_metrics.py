@@ -67,7 +67,7 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
         for one in examined
     ]
     entries += [ClusterMetrics(name, checked=0, **_backup_values(status)) for name, status in unchecked.items()]
-    # Only critical findings refer to a cluster. A warning means that the ConfigMap tiphys-clusters is unreadable.
+    # Skip warnings, because they are about an unreadable ConfigMap tiphys-clusters and not about a cluster.
     entries += [
         ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
         for name, finding in missing

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from steps.health.finding import CRITICAL, Finding
 
 MAX_BYTES = 32_000
-"""Size limit of the output. Argo stores it three times in the Workflow object."""
+"""Size limit of the output. It is small because Argo stores the output three times in the Workflow object."""
 
 _TEXT_LIMITS = (400, 150, 50)
 

@@ -22,7 +22,7 @@ from steps.report.verdict import count
 MARKS = {OK: "✓", UNKNOWN: "?", WARNING: "!", CRITICAL: "✕"}
 
 Missing = Sequence[tuple[str, Finding]]
-"""A name and a finding for each cluster that is declared in the ConfigMap tiphys-clusters but does not exist."""
+"""One (name, finding) pair for each cluster that is declared in the ConfigMap tiphys-clusters but does not exist."""
 
 
 def _all_findings(examined: Sequence[CheckedCluster], missing: Missing) -> list[Finding]:

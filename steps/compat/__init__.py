@@ -1,6 +1,6 @@
 """Backward compatibility: adapters for old function signatures, and names that the current code no longer uses.
 
-This package is referenced only by `steps/moved.txt`. An adapter takes the current function as `current`, followed by
-the parameters of the old signature. If only a parameter's type has changed, the adapter keeps the current parameter
-names and handles both old-style and new-style calls.
+This package is referenced only by `steps/moved.txt`. An adapter's first parameter, `current`, is the function that it
+wraps. The remaining parameters are those of the old signature. If the signatures differ only in a parameter's type, the
+adapter uses the current parameter names and accepts both types.
 """

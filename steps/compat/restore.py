@@ -58,7 +58,10 @@ def load_rows(current: _Function, target: Any, source: Any, plan: RestorePlan, r
 
 
 def grant_privileges(current: _Function, connection: Any, plan: RestorePlan, accounts: list[str]) -> None:
-    """Run the grants on a single connection. `current` is not called, because it needs a connection to every member."""
+    """Run the GRANT statements on a single connection.
+
+    The current implementation (`current`) is not called, because it needs a connection to every member.
+    """
     grants = (s for s in statements(plan.users) if s.kind and s.kind != "user" and s.name in accounts)
     run_statements(connection, "grants", grants, secret=True)
     log("accounts-restored", accounts=accounts)

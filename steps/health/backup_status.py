@@ -21,9 +21,9 @@ BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
 """Default of `BackupStatus.limit`. If the newest backup is older than this, a nightly backup was missed."""
 
 BACKUP_OVERDUE = timedelta(hours=78)
-"""If the newest backup is older than this, three nightly backups were missed.
+"""Backup age at which three nightly backups have been missed.
 
-The threshold is scaled in proportion to `BackupStatus.limit`.
+If `BackupStatus.limit` differs from its default, this threshold is scaled by the same factor.
 """
 
 VERIFICATION_DUE = timedelta(days=15)

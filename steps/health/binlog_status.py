@@ -16,15 +16,19 @@ from steps.s3.bucket import Bucket
 GRACE = timedelta(minutes=2)
 """Extra lag that is tolerated so that the schedule has time to start another archiver."""
 FORK_REPORTED = timedelta(hours=1)
-"""Minimum time for which the metrics report a fork in the binlog history.
+"""Minimum time for which the metrics report a fork (a point at which the cluster diverged from its binlog archive).
 
-A fork may mean data loss. Without this minimum, the backup that follows within minutes would clear the metric.
+A fork may mean data loss. A new backup is taken within minutes of a fork, and would otherwise clear the metric before
+anyone noticed.
 """
 
 
 @dataclass(frozen=True, kw_only=True)
 class BinlogStatus:
     """The state of a cluster's current binlog history.
+
+    A history is a sequence of archived transactions. A new one starts after each fork, which is a point at which the
+    cluster diverged from its archive.
 
     Attributes:
         lag: Age of the latest point in time that the archive covers.
@@ -52,11 +56,11 @@ class BinlogStatus:
 
     @property
     def needs_backup(self) -> bool:
-        """Whether a new backup is needed, because no existing backup can be recovered to the end of the archive."""
+        """Whether a new backup is needed, because the archive cannot be fully replayed onto any existing backup."""
         return not self.backup or bool(self.open_gaps)
 
     def has_forked(self, now: datetime) -> bool:
-        """Return whether the binlog history forked recently, or forked and has not been backed up since."""
+        """Return whether the cluster diverged from its binlog archive, either recently or after its last backup."""
         return self.fork is not None and (not self.backup or now - self.fork.found < FORK_REPORTED)
 
 
@@ -73,10 +77,10 @@ def read_binlog_status(
 
 
 def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> BinlogStatus:
-    """Return the state of a binlog history.
+    """Return the lag and the newest usable backup of a binlog archive, as a `BinlogStatus`.
 
-    A backup is considered usable even if the archive has not caught up with it yet, because taking another backup would
-    not help.
+    A backup is usable even if it is newer than the last archived transaction. Only the archiver can close that gap, so
+    another backup would not help.
     """
     history, status = extent.archive.history, extent.status
     usable = [

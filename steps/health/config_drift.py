@@ -23,8 +23,9 @@ _PER_MEMBER = re.compile(
 _AUTOSIZED = frozenset({"back_log", "host_cache_size", "thread_cache_size"})
 """Variables that a server derives from `max_connections` at startup.
 
-They are not compared between members, because they differ on members that started before `max_connections` was changed.
-If the configuration sets them explicitly, they are still compared with the configured value.
+They are not compared between members, because a member that started before `max_connections` was changed has different
+values. If one of these variables is set explicitly in the configuration, each member's value is still compared with the
+configured value.
 """
 
 

@@ -37,7 +37,10 @@ class Route:
 
 @dataclass(frozen=True)
 class OpenRestore:
-    """An unfinished restore. `running` is true if a restore, not necessarily this one, is active on the server."""
+    """A restore that was started on a server and has not finished.
+
+    `running` is true if any restore is currently active on that server, even a different one.
+    """
 
     backup: str
     phase: str

@@ -216,7 +216,7 @@ def judge_pods(facts: Facts) -> list[Finding]:
         release = next(
             (command for pod, command in facts.abandoned_pods.items() if reason.startswith(f"pod {pod} ")), ""
         )
-        # A deleted pod gets stuck if operator 9.1.0-2.2.2 sees two primaries in `on_pod_delete` during a failover.
+        # With operator 9.1.0-2.2.2, a pod stays in Terminating if `on_pod_delete` sees two primaries in a failover.
         # Recommend removing the stuck pod's finalizers, after which the operator rejoins the member.
         stuck_impact = "the operator has stopped handling this pod, and the member will not recover automatically"
         findings.append(Finding("pods", WARNING, reason, stuck_impact if release else impact, release or advice))

@@ -22,8 +22,8 @@ ROLE_LABEL = "mysql.oracle.com/cluster-role"
 LABELS_SECONDS = 1200.0
 """Time after a failover during which role labels may be out of date.
 
-Operator 9.1.0-2.2.2 was observed to update them up to 1000 s late, because its group monitor blocks that long in one
-`select` call.
+Operator 9.1.0-2.2.2 was observed to update the labels up to 1000 s late, because its group monitor can block for that
+long in a single `select` call.
 """
 
 

@@ -113,7 +113,7 @@ def _read_from_members(
     if primary is None:
         return {}, None, None
     try:
-        # Read the other servers first, so that new transactions on the primary do not look errant.
+        # Read the primary's GTID set last. Otherwise, a transaction committed between the reads would look errant.
         # Include servers outside the group, because errant transactions may be preventing them from rejoining.
         others = {pod: addresses.get(pod, "") for pod in topology.views if pod != primary.pod}
         executed = {pod: executed_gtids(ip, pod, credentials, timeout) for pod, ip in others.items() if ip}

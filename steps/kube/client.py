@@ -269,7 +269,7 @@ class Kube:
             stream.sock.shutdown()  # close() leaves the socket open if the peer closed it first.
 
     def log(self, pod: str, container: str, *, lines: int, previous: bool = False, limit_bytes: int = 0) -> str:
-        """Return the last lines of a container's log, or of its previous instance's log if `previous` is true.
+        """Return the last lines of a container's log. If `previous` is true, read the log from before its last restart.
 
         Args:
             limit_bytes: If set, the result is cut off after this many bytes.

@@ -38,8 +38,8 @@ class Declarations:
     def apply(self, cluster: Object) -> Object:
         """Return a copy of a cluster with its declared labels and annotations added.
 
-        Values set on the cluster itself take precedence, unless the declared value forbids drills or marks the cluster
-        as production.
+        If the InnoDBCluster and its declaration set the same key, the InnoDBCluster's value takes precedence. As an
+        exception, a declared label that forbids drills or marks the cluster as production always applies.
         """
         meta = cluster["metadata"]
         if (entry := self.entries.get(meta["name"])) is None:
@@ -58,7 +58,7 @@ class Declarations:
         return ""
 
     def drill_refusal(self, name: str) -> str:
-        """Return the reason why the ConfigMap prevents drills on a cluster, or an empty string."""
+        """Return a refusal if the cluster's declaration forbids drills or cannot be read, otherwise an empty string."""
         if problem := self.problem(name):
             return f"it is unknown whether {name} allows drills or needs approval, because {problem}"
         if (entry := self.entries.get(name)) and entry.labels.get(DRILLS) == "forbidden":
@@ -89,10 +89,11 @@ _SAFER = ((DRILLS, "forbidden"), (ENVIRONMENT, "production"))
 def read_declarations(kube: Kube, *, foreign: bool = False) -> Declarations:
     """Read the ConfigMap tiphys-clusters. If access is denied, set the result's `error` instead of raising.
 
-    Under a template of 0.1.0, a denial is only logged. That release has no declarations, and its roles deny access.
+    If the step runs from a WorkflowTemplate of Tiphys 0.1.0, a denial is only logged. That release predates the
+    ConfigMap, so its RBAC roles do not grant access to it.
 
     Args:
-        foreign: Whether the namespace may belong to another installation, in which case a denial is always an error.
+        foreign: Whether the namespace may belong to another Tiphys installation. If so, a denial always sets `error`.
     """
     try:
         config_map = kube.find("configmaps", CONFIG_MAP)
@@ -112,7 +113,8 @@ def with_declared(kube: Kube, cluster: Object, *, strict: bool = False) -> Objec
     """Return a cluster with its declared labels and annotations.
 
     Args:
-        strict: Raise `Refused` if the declaration is invalid or unreadable. Set it if ignoring a key risks data loss.
+        strict: Raise `Refused` if the declaration is invalid or unreadable. Use this if overlooking a declared value
+            could cause data loss.
     """
     declarations = read_declarations(kube)
     if strict and (problem := declarations.problem(cluster["metadata"]["name"])):
@@ -121,9 +123,10 @@ def with_declared(kube: Kube, cluster: Object, *, strict: bool = False) -> Objec
 
 
 def may_be_on(kube: Kube, cluster: Object, label: str) -> bool:
-    """Return whether an opt-in label is "on".
+    """Return whether a cluster's opt-in label is "on", or might be.
 
-    Also return True if the value is unknown because the cluster's declaration is invalid or unreadable.
+    The label might be "on" if it is not set on the InnoDBCluster and the cluster's entry in the ConfigMap
+    tiphys-clusters is invalid or unreadable.
     """
     meta = cluster["metadata"]
     if (value := (meta.get("labels") or {}).get(label)) is None:

@@ -55,9 +55,9 @@ TICK_SECONDS = 0.02
 LOOK_SECONDS = 0.5
 """Minimum interval between requests to list the node's pods."""
 LOOK_SHARE, LOOK_MOST = 2, 2.0
-"""The pause after a slow pod listing is `LOOK_SHARE` times its duration, capped at `LOOK_MOST` seconds.
+"""Factor and maximum (in seconds) for the pause after a slow request to list the node's pods.
 
-This limits the load on the API server if a node has many pods.
+The pause is the request's duration times the factor. This limits the load on the API server if a node has many pods.
 """
 
 
@@ -151,7 +151,7 @@ def _decide(pod: Object, policy: Policy) -> Decision:
         )
 
     owner = next((reference for reference in meta.get("ownerReferences") or [] if reference.get("controller")), None)
-    # Check mirror and DaemonSet pods first, because evicting them would only recreate them on this node.
+    # Mirror and DaemonSet pods are always skipped, because they would be recreated on this node after an eviction.
     if MIRROR_ANNOTATION in (meta.get("annotations") or {}):
         return decision(Action.SKIP, "is a mirror pod, which the kubelet runs from a static manifest")
     if owner is not None and owner.get("kind") == "DaemonSet":
@@ -192,7 +192,11 @@ def drain_timeout(decisions: Sequence[Decision]) -> int:
 
 
 def servers_that_wait(decisions: Sequence[Decision]) -> int:
-    """Return how many servers must wait for a peer to rejoin before their eviction (the maximum over all clusters)."""
+    """Return how many evictions must wait for a previously evicted MySQL server to rejoin its group.
+
+    Servers of the same cluster are evicted one at a time, so the cluster with the most servers on the node determines
+    the result.
+    """
     servers = Counter(
         decision.cluster for decision in decisions if decision.action is Action.EVICT and decision.cluster
     )

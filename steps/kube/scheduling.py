@@ -63,7 +63,7 @@ def unreachable_claims(pod: Object, nodes: Sequence[Object], volumes: Volumes) -
 
 
 def schedulable_nodes(pod: Object, nodes: Sequence[Object], volumes: Volumes) -> list[str]:
-    """Return the names of the nodes whose labels and taints allow the pod and its volumes."""
+    """Return the names of the nodes on which the pod can be scheduled, given its constraints and its volumes."""
     return [str(node["metadata"]["name"]) for node in nodes if _can_schedule(pod, node, volumes)]
 
 

@@ -155,7 +155,7 @@ def _outputs(node: Object, values: Mapping[str, str]) -> Object:
     supplied = []
     for parameter in outputs["parameters"]:
         if (name := parameter["name"]) in allowed:
-            # Ignore the default of an enum parameter. The default is meant for timeouts, and may mean rejection.
+            # Ignore an enum parameter's default, because it is the answer for a timeout, such as a rejected approval.
             value = values.get(name, None if allowed[name] else parameter["valueFrom"].get("default"))
             if value is None:
                 raise BadParameters(f"{name} is required; add -p {name}={'|'.join(allowed[name]) or '...'}")

@@ -1,11 +1,12 @@
 """Generates deterministic sample rows modelled on the well-known employees database.
 
 Rows are generated in blocks of employees. A block depends only on the seed and the block number, so blocks can be
-generated in any order by any number of workers. With the same seed, a larger data set contains the rows of a smaller
+generated in any order by any number of workers. With the same seed, a larger data set contains all rows of a smaller
 one, except at the end of the smaller set's last block.
 
-The size of a block is known in advance: the years of service determine an employee's number of rows, and every length
-of service occurs equally often in each block. Dates are relative to a fixed day instead of the current date.
+An employee's number of rows depends only on the years of service, and every full block has the same distribution of
+years. The size of a block is therefore known before it is generated. Dates are relative to a fixed day instead of the
+current date.
 """
 
 from __future__ import annotations
@@ -164,7 +165,7 @@ def _employee(
     ends = NO_END if stays else _DAYS[hired + served]
     gender = "M" if random() < 0.6 else "F"
     names = FIRST[gender]
-    # Squaring makes names at the start of the lists common, and names at the end rare.
+    # Square the random number, so that names at the start of each list are common and names at the end are rare.
     name = f"'{names[int(random() ** 2 * len(names))]}','{LAST[int(random() ** 2 * len(LAST))]}'"
     birth = _DAYS[hired - 20 * _YEAR - int(random() * 25 * _YEAR)]
     rows["employees"].append(f"({number},'{birth}',{name},'{gender}','{_DAYS[hired]}')")

@@ -86,7 +86,7 @@ def choose_action(found: SchemaContent, schema: str, wanted: DataSet, replace: b
         return "nothing"
     if found.asked == wanted and found.tables >= set(TABLES) and not replace:
         return "resume"
-    # Protect tables that this step did not create. Sample data is safe to drop, because it can be regenerated.
+    # Refuse to drop tables that this step did not create. Sample data may be dropped, because it can be regenerated.
     if found.exists and found.tables and not found.is_ours and not replace:
         others = sorted(found.tables - {*TABLES, PROGRESS_TABLE}) or sorted(found.tables)
         raise Refused(

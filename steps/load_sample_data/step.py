@@ -54,9 +54,9 @@ class LoadSampleDataOutputs:
     "--replace",
     type=click.BOOL,
     default=False,
-    help="Drop the schema and all of its data first. Without this, a schema that this template did not "
-    "create is refused. A sample schema with a different seed or number of rows is always dropped and "
-    "recreated.",
+    help="Drop the schema and all of its data first. Without this option, the run is refused if the schema has "
+    "tables that load-sample-data did not create. A sample schema with a different seed or number of rows is always "
+    "dropped and recreated.",
 )
 def load_sample_data(
     namespace: str, cluster: str, rows: int, schema: str, seed: int, parallel: int, replace: bool

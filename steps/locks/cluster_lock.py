@@ -60,7 +60,7 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     values = {key: value for key, value in lock.stored().items() if value or key == "before"}
     annotations: dict[str, str | None] = {ANNOTATION: json.dumps(values, sort_keys=True)}
     if SEEN_PRIMARY in (resource["metadata"].get("annotations") or {}):
-        # Forget the recorded primary, so that the next health check does not report a switch by this run as unexpected.
+        # Clear the last recorded primary, so that the next health check does not mistake a switch for a failover.
         annotations[SEEN_PRIMARY] = None
     # The patch is conditional on the resourceVersion, so only one of two concurrent runs gets the lock.
     try:

@@ -31,7 +31,8 @@ def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
     """Return the source's spec adapted to the cluster `name`, and the paths of the omitted fields."""
     spec = copy.deepcopy(source.spec)
     omitted = [*source.omitted, *_drop_incomplete(spec, source.omitted)]
-    if spec.get("serviceAccountName") == f"{source.name}-sidecar-sa":  # The operator creates this account per cluster.
+    # Do not reuse the source's default service account. The operator creates one for each cluster.
+    if spec.get("serviceAccountName") == f"{source.name}-sidecar-sa":
         del spec["serviceAccountName"]
     for field in _BOUND_VOLUME:
         if spec.get("datadirVolumeClaimTemplate", {}).pop(field, None):
@@ -82,7 +83,7 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
 def lacking(source: SourceSpec, plain: Object) -> list[str]:
     """Return the parts of the source's spec that are missing from the InnoDBCluster `plain`.
 
-    Only the parts that `copy_of` would copy are considered.
+    Parts that `copy_of` would not copy either are ignored.
     """
     spec, actual = spec_for(source, plain["metadata"]["name"])[0], plain["spec"]
     for field in ("version", "imagePullPolicy", "tlsCASecretName", "tlsSecretName"):
@@ -115,7 +116,11 @@ def _contains(actual: Any, wanted: Any) -> bool:
 
 
 def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str]:
-    """Remove the parts of a spec that are broken or unsafe without the `omitted` values, and return their paths."""
+    """Remove the parts of a spec that depend on an omitted value, and return their paths.
+
+    `omitted` lists the paths of values that are missing from the spec, such as secrets. Without those values, the
+    dependent parts would be broken or unsafe.
+    """
 
     def is_incomplete(path: str) -> bool:
         return any(each.startswith(f"{path}.") for each in omitted)
@@ -125,7 +130,7 @@ def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str
         for field in ("containers", "initContainers"):
             for container in list(lookup(pod, field) or ()):
                 path = f"{prefix}.{field}[{container.get('name')}]"
-                # Drop a custom container with omitted values. It could crash and keep the pod from becoming ready.
+                # Drop a custom container that lost values, because it could crash and keep the pod from becoming ready.
                 if container.get("name") not in _OPERATOR_CONTAINERS and is_incomplete(path):
                     lookup(pod, field).remove(container)
                     dropped.append(path)
@@ -133,7 +138,7 @@ def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str
         for kind in spec["logs"].values():
             kind["collect"] = False
         dropped.append("logs.collector")
-    # Drop the Service type, because an omitted annotation may be what keeps the load balancer private.
+    # Drop the Service type if annotations were omitted. Without them, a private load balancer could become public.
     if is_incomplete("service.annotations") and spec.get("service", {}).pop("type", None):
         dropped.append("service.type")
     return dropped

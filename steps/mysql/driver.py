@@ -49,7 +49,7 @@ def tls_context() -> ssl.SSLContext:
 
 class _Socket(MySQLTCPSocket):
     def build_ssl_context(self, *_: Any, **__: Any) -> ssl.SSLContext:
-        """Return the shared context instead of creating one."""
+        """Return the process-wide TLS context instead of creating one for each connection."""
         return tls_context()
 
 
@@ -68,7 +68,7 @@ class _VerifyingSocket(MySQLTCPSocket):
         try:
             super().switch_to_ssl(ssl_context, host)
         except InterfaceError as error:
-            # The driver reports a rejected certificate as a lost connection. Convert it, so that it is not retried.
+            # The driver reports a rejected certificate as a lost connection. Raise a non-retryable error instead.
             if not isinstance(cause := error.__cause__, ssl.SSLCertVerificationError):
                 raise
             raise self.rejection(
@@ -155,10 +155,11 @@ class Connection(MySQLConnection):
             raise
 
     def raw_rows(self, sql: str, next_buffer: Callable[[], memoryview]) -> Iterator[int]:
-        """Run a statement, read its raw row packets into `next_buffer()`, and yield the byte count of each read.
+        """Run a statement and read its result without parsing it, yielding the number of bytes in each socket read.
 
-        The iterator never ends. The caller must detect the last packet and pass it to `raw_rows_end`. Until then, the
-        connection cannot run other statements.
+        Each read goes into the buffer that `next_buffer()` returns. The iterator does not stop at the end of the
+        result. The caller must detect the last packet and pass it to `raw_rows_end`. Until then, the connection cannot
+        run other statements.
         """
         self.cmd_query(sql)
         if not self.unread_result or self._socket is None or self._socket.sock is None:

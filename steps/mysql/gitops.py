@@ -72,22 +72,23 @@ def _application(metadata: Object) -> str:
     labels = metadata.get("labels") or {}
     if tracking_id := (metadata.get("annotations") or {}).get(_TRACKING_ID):
         name, _, tracked = str(tracking_id).partition(":")
-        # Ignore a tracking ID that refers to another object. The ID and any labels were copied from that object.
+        # If the tracking ID is for another object, the metadata was only copied, and Argo CD does not manage this one.
         if tracked != f"mysql.oracle.com/InnoDBCluster:{metadata.get('namespace')}/{metadata['name']}":
             return ""
     elif _ARGO_CD_LABEL in labels:
         name = labels[_ARGO_CD_LABEL]
     else:
-        # Many Helm charts also set the instance label, so use it only if Argo CD is one of the field managers.
+        # Helm charts also set the instance label, so trust it only if Argo CD is listed in `managedFields`.
         writers = {entry.get("manager") for entry in metadata.get("managedFields") or []}
         name = labels.get(_INSTANCE_LABEL, "") if writers & _ARGO_CD_FIELD_MANAGERS else ""
     return name.replace("_", "/")  # An Application outside Argo CD's namespace is tracked as NAMESPACE_NAME.
 
 
 def announce(cluster: Object, spec: Mapping[str, Any], advice: str = "") -> str:
-    """Warn that a change to a managed cluster may be reverted, and return the warning with the change to make in Git.
+    """Log a warning that a GitOps tool may revert a change to a cluster.
 
-    Nothing is logged, and the result is empty, if the cluster is not managed or `spec` is empty.
+    Return the warning together with the change to make in Git. If no such tool manages the cluster or `spec` is empty,
+    log nothing and return an empty string.
 
     Args:
         spec: The changed fields of the spec, as in a merge patch.

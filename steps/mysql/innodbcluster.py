@@ -113,7 +113,7 @@ def my_cnf(settings: str) -> str:
                 "skip-name-resolve=ON: no server exists yet to check which options are boolean, and any other option "
                 "without a value prevents startup."
             )
-        # Omit options that are set to DEFAULT, as set-config does. For `optimizer_switch`, DEFAULT is a real value.
+        # Omit options set to DEFAULT, except `optimizer_switch`, which accepts DEFAULT as a value in an option file.
         if line.value.upper() != "DEFAULT" or line.name == "optimizer_switch":
             lines.append(canonical_text(line))
     return "\n".join(["[mysqld]", *lines, ""]) if lines else ""
@@ -131,7 +131,7 @@ def root_secret(cluster: str, password: str) -> Object:
 
 
 def version_for(server: str) -> str:
-    """Return the cluster version for data from a server with a version string such as ``9.7.4-commercial``.
+    """Convert a server's version string, such as ``9.7.4-commercial``, to a value for ``spec.version``.
 
     Return an empty string, which selects the operator's default, if the version is unknown or too old for the operator.
     """

@@ -124,8 +124,8 @@ class OldServer:
         """
         self._stop_copying()  # A killed run may have left the replication channel behind.
         self.run(*_UNLOGGED, _DROP_COPIER)
-        # A member that joins with an empty volume replays the whole binary log, including the old cluster metadata.
-        # Log the DROP on the server that starts the group, so that such a replay also removes the old metadata.
+        # A member with an empty volume replays the whole binary log, which recreates the old cluster metadata.
+        # Write the DROP to the first server's binary log, so that members that replay the log drop the metadata too.
         logged = f"SET sql_log_bin = {int(starts_group)}"
         self.run(*_UNLOGGED, logged, f"DROP SCHEMA IF EXISTS {METADATA}")
         self.set_password(operator)

@@ -1,9 +1,9 @@
 """Deployment of a cluster on the volumes of an earlier cluster with the same name, without losing transactions.
 
-Oracle's operator cannot do this alone, for three reasons (9.1.0-2.2.2, cluster_controller.py). It generates a new
-password for each InnoDBCluster and sets it only on empty volumes, so servers with old data reject its login (error
-1045). It rejects the metadata of the earlier cluster. It also bootstraps the group on pod 0 and clones that server over
-the others, even if they have newer data.
+Oracle's operator cannot do this alone, for three reasons (9.1.0-2.2.2, cluster_controller.py). First, it generates a
+new password for each InnoDBCluster and sets it only on empty volumes, so servers with old data reject its login (error
+1045). Second, it rejects the metadata of the earlier cluster. Third, it bootstraps the group on pod 0 and overwrites
+the other servers with a clone of pod 0, even if they have newer data.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def newest(missing: MissingTransactions, pods: Sequence[str]) -> str:
 def refusal(
     missing: MissingTransactions, source: str, overwritten: Sequence[str], namespace: str, why: str = ""
 ) -> Refused:
-    """Return the error for a deployment in which cloning would overwrite transactions that only the recipients have.
+    """Return the error that refuses a deployment because cloning one server would destroy transactions on others.
 
     Args:
         source: The server that the operator would clone.
@@ -127,10 +127,10 @@ class OldVolumes:
         return cls(kube, cluster, root, [pod for pod in pods if claim_of(pod) in old_claims])
 
     def adopt(self, snapshot: ClusterSnapshot) -> str:
-        """Prepare the servers that are not in a group yet. Return what is still pending, or an empty string.
+        """Prepare servers with old volumes to join the new group. Return what is still pending, or an empty string.
 
-        The call is safe to interrupt and repeat, because granting the operator access is the last change on each
-        server, and pod 0 is prepared last.
+        The call is safe to interrupt and repeat. The operator cannot log in to a server until that server is fully
+        prepared, and pod 0, on which the operator bootstraps the group, is prepared last.
 
         Raises:
             Refused: Transactions would be lost.
@@ -156,10 +156,11 @@ class OldVolumes:
         group = [pod for pod, (_, in_group) in states.items() if in_group]
         refusing = [pod for pod, accepted in logins.items() if not accepted and pod not in group]
         if empty := [pod for pod in refusing if not states[pod][0]]:
-            return f"waiting for the initial configuration of {', '.join(empty)}"  # The old volume was empty.
+            # A server without any transactions had an empty volume, and is still being initialized.
+            return f"waiting for the initial configuration of {', '.join(empty)}"
         missing = compare(servers[first], {pod: gtids for pod, (gtids, _) in states.items()})
         if group or first not in refusing:
-            # Transactions cannot be copied from an old volume into a group that is running or starts on a new volume.
+            # If the group is running or starts on a new volume, refuse old volumes that have transactions it lacks.
             sources = group or [first]
             if ahead := [pod for pod in refusing if all(missing[source, pod] for source in sources)]:
                 raise refusal(missing, sources[0], ahead, self.kube.namespace)
@@ -175,10 +176,10 @@ class OldVolumes:
         return "waiting for the operator's next attempt, due within 30 s"
 
     def _copy_missing(self, servers: Mapping[str, OldServer], missing: MissingTransactions, pods: Sequence[str]) -> str:
-        """Replicate missing transactions from the most advanced server. Return a description of the copies in progress.
+        """Replicate missing transactions from the most up-to-date server, and describe the copies still in progress.
 
-        The servers' data can differ, because they do not stop at the same time when a cluster is deleted, and the last
-        ones keep accepting writes.
+        When a cluster is deleted, its servers stop at different times. Those that stop last keep accepting writes, so
+        their volumes can have transactions that the other volumes lack.
         """
         first = pods[0]
         if not (source := newest(missing, pods)):

@@ -11,9 +11,9 @@ _UNITS = {letter: 1 << 10 * power for power, letter in enumerate("kmgtpe", 1)}
 _WORDS = {"on": "1", "true": "1", "yes": "1", "off": "0", "false": "0", "no": "0"}
 _COMMENT = re.compile(r"""('[^']*'|"[^"]*")|#.*""")
 _COMBINED_MODES = frozenset({"ansi", "traditional"})
-"""Combination modes of sql_mode. The server reports them together with the modes that they expand to."""
+"""Combination modes of `sql_mode`. The server reports each one along with the individual modes that it implies."""
 _OPTIONS = {"time_zone": "default_time_zone"}
-"""Option names of variables that are named differently in option files. mysqld rejects the variable name there."""
+"""Maps a variable to its name in option files, if that differs. mysqld accepts only the option name in a file."""
 _VARIABLES = {option: variable for variable, option in _OPTIONS.items()}
 PLUGIN_VARIABLES = re.compile(
     r"(group_replication|clone|mysqlx|rpl_semi_sync|authentication|connection_control)_.*|.*\..*"
@@ -220,7 +220,8 @@ def has_value(name: str, expected: str, settings: Mapping[str, str]) -> bool:
 
 def rounded(name: str, value: int, settings: Mapping[str, str]) -> int:
     """Round an in-range value as the server would, given its global variables in `settings`."""
-    if name == "innodb_buffer_pool_size":  # The server rounds up to a whole number of chunks per instance.
+    # The server rounds the size up to a multiple of the chunk size times the number of instances.
+    if name == "innodb_buffer_pool_size":
         unit = int(settings.get("innodb_buffer_pool_chunk_size") or 1)
         unit *= int(settings.get("innodb_buffer_pool_instances") or 1)
         return -(-value // unit) * unit

@@ -1,7 +1,8 @@
 """Keeps the `partial_revokes` variable, which affects privileges, consistent across members.
 
-A new member receives the accounts through replication, but not the persisted variables. If `partial_revokes` is OFF on
-that member, ``_`` and ``%`` in a grant are wildcards, so a grant on ``app_1`` also applies to ``app21``.
+A new member receives the accounts through replication, but persisted variables are not replicated. If `partial_revokes`
+is OFF on that member, it treats ``_`` and ``%`` in a grant as wildcards, so a grant on ``app_1`` also applies to
+``app21``.
 """
 
 from __future__ import annotations

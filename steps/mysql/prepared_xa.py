@@ -29,7 +29,7 @@ def _literal(value: bytes) -> str:
 
 
 def choices(xids: list[str]) -> str:
-    """Return the two statements that can end each transaction."""
+    """Return the XA COMMIT and XA ROLLBACK statements for each XID, formatted as alternatives for a message."""
     return "; ".join(f"XA COMMIT {xid} or XA ROLLBACK {xid}" for xid in xids)
 
 

@@ -25,7 +25,7 @@ def wait_until_applied(topology: Topology, credentials: Credentials, gtids: str)
     lagging = [pod for pod, future in futures.items() if not future.result()]
     if lagging:
         raise Temporary(
-            f"All rows are committed, but {', '.join(lagging)} has not applied them in {APPLY_SECONDS:.0f} s."
+            f"All rows are committed, but {', '.join(lagging)} did not apply them within {APPLY_SECONDS:.0f} s."
         )
 
 

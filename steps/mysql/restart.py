@@ -42,8 +42,8 @@ NOT_LOWEST_VERSION = "not the lowest version in the group"
 NEWER_PRIMARY_REFUSALS = (NOT_LOWEST_VERSION, "version that is greater than the one of some of the members")
 """Fragments of the errors that MySQL returns if the new primary runs a newer version than another member.
 
-The first wording is from 8.4.2 and 9.7.4, the second from 8.0.33. During an upgrade, this restriction prevents
-switching away from a primary that is the last member on the old version.
+The first fragment is from MySQL 8.4.2 and 9.7.4, and the second is from 8.0.33. These errors occur during an upgrade,
+when the primary is the only member that still runs the old version.
 """
 STABLE_TIMEOUT = 60.0
 """Maximum seconds to wait between restarts for all members to be ONLINE and all pods to be ready."""
@@ -154,7 +154,7 @@ class _RollingRestart:
             if not remaining:
                 return
             primary = snapshot.topology.primary
-            assert primary is not None  # A stable group has a primary.
+            assert primary is not None  # The wait for a stable group ends only when there is a primary.
             self._first_primary = self._first_primary or primary.pod
             if set(remaining) == {primary.pod} and snapshot.topology.secondaries and not self._group_elects:
                 self._switch(snapshot.topology, remaining)
@@ -246,7 +246,8 @@ class _RollingRestart:
         except StepError as error:
             if not any(refusal in str(error) for refusal in NEWER_PRIMARY_REFUSALS):
                 raise
-            # Restart the primary without a switch. After a clean shutdown, the group elects a new one at once.
+            # MySQL refuses to promote a member with a newer version, so restart the primary without a switchover.
+            # The group elects a new primary as soon as the old one has shut down cleanly.
             log("primary-switch-failed", pod=new_primary, was=old_primary, why=str(error))
             self._group_elects = True
             return
@@ -278,7 +279,7 @@ class _RollingRestart:
         )
 
     def _rejoin_condition(self, server: ServerInstance) -> Callable[[ClusterSnapshot], str]:
-        """Return the `wait_until` condition for a server's rejoin.
+        """Return a condition for `wait_until` that is met once a restarted server has rejoined the group.
 
         The condition raises an error if the pod stays unrecoverable for `UNRECOVERABLE_SECONDS`.
         """
@@ -324,7 +325,7 @@ class _RollingRestart:
         # The deadline applies only while a disruption budget blocks the eviction. Conflicts are retried indefinitely.
         for attempt, _ in enumerate(poll(math.inf, interval=EVICTION_RETRY_SECONDS)):
             if attempt:
-                # Check the group again, because a budget allows evictions before a failed member has rejoined.
+                # Check the group before each retry, because a budget may allow evictions while a member is still down.
                 self._wait_until_stable(number)
             try:
                 self._kube.evict(server.pod, uid=server.uid)
@@ -359,7 +360,7 @@ class _RollingRestart:
     def _shut_down(self, server: ServerInstance, topology: Topology) -> None:
         """Shut down mysqld cleanly. Its container restarts, because StatefulSet pods have restartPolicy Always."""
         member = topology.member_in_pod(server.pod)
-        assert member is not None  # A stable group has a member in every pod.
+        assert member is not None  # The group was checked to be stable, so every pod has a member.
         with session(member.address, SERVER_PORT, self._credentials, what=f"server {server.pod}") as connection:
             query(connection, "SHUTDOWN")
 

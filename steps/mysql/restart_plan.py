@@ -29,7 +29,7 @@ class Method(StrEnum):
 
 @dataclass(frozen=True)
 class ServerInstance:
-    """One mysqld process from start to exit, with the identifiers that change when the server restarts.
+    """One run of a mysqld process, with the identifiers and timestamps that change when the server restarts.
 
     Attributes:
         uid: UID of the pod.
@@ -105,8 +105,8 @@ class RestartOptions:
     Attributes:
         since: Members that started at or after this time are skipped. None restarts all members.
         member_seconds: Timeout for one member to stop, rejoin and catch up. 0 derives it from the pod's grace period.
-        original_identities: Identity of each pod's server at the start of the run. A listed member counts as restarted
-            once its identity has changed, regardless of `since`.
+        original_identities: Pod UID or container ID of each server at the start of the run, by pod name. A listed
+            server is considered restarted once that ID has changed, regardless of `since`.
         allow_outage: Allow a restart in a cluster that has too few servers to keep its quorum.
     """
 
@@ -158,7 +158,7 @@ def preferred_primary(candidates: Sequence[Member], weights: Mapping[str, int], 
 
 
 def too_few_servers(servers: int) -> list[str]:
-    """Return the reason why restarting a cluster of this size requires `allow-outage`, or an empty string."""
+    """Return a refusal if a cluster of this size cannot restart without an outage, and otherwise an empty list."""
     if servers >= 3:
         return []
     risk = (

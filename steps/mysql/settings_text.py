@@ -23,7 +23,7 @@ _MISTAKES = (
     (r"(\d*\.?\d+[kmgtpe]?|on|off|true|false)[\s,]+[a-z].*", f"write one value per setting, as in {EXAMPLE}"),
     (r"=.*", "write a single equals sign"),
 )
-"""Patterns of unquoted values that mysqld rejects at startup, each with advice."""
+"""Pairs of a pattern and advice for the user. Each pattern matches unquoted values that mysqld rejects at startup."""
 
 
 def parse_settings(text: str, parameter: str) -> list[Line]:

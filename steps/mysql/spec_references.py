@@ -25,9 +25,10 @@ _NODE_ACCESS = re.compile(
 _PARSED_AS_DATA = re.compile(
     r"mycnf|(router\.)?pod(Spec|Annotations)\..*|service\.annotations\..*|logs\.collector\.fluentd\..*"
 )
-"""Fields whose values may span several lines.
+"""Spec fields whose values may contain line breaks.
 
-The operator inserts most other values into YAML text, where a line break could inject a field.
+Line breaks are rejected in other fields, because the operator pastes most values into YAML text, where a line break
+could inject an extra field.
 """
 
 

@@ -116,7 +116,9 @@ def trust_for(kube: Kube, cluster: Object) -> Trust | None:
 def verifying_context(authority: str) -> ssl.SSLContext:
     """Return the shared TLS context that trusts these PEM certificates and none of the system's."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False  # Steps connect by IP address, so `Trust.names_a_server` checks the name instead.
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # The cluster's CA may be an intermediate CA.
+    # Steps connect by IP address, so the built-in host name check would fail. `Trust.names_a_server` replaces it.
+    context.check_hostname = False
+    # Accept an intermediate CA as the trust anchor, because the cluster's CA is not necessarily a root CA.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.load_verify_locations(cadata=authority)
     return context

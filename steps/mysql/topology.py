@@ -87,7 +87,7 @@ class Topology:
         expected: Number of servers in the spec.
         members: The members in the majority view. Empty if no majority agrees.
         primary: The single ONLINE primary that more than half of the group reports, or None.
-        quorum: Whether more than half of the group agrees on a view in which more than half is reachable.
+        quorum: Whether more than half of the members report the same view, and most members in that view are reachable.
         views: Each server's own view, by pod name.
         unreachable: The error for each pod that did not report a view.
     """
@@ -170,9 +170,9 @@ def majority_topology(
 ) -> Topology:
     """Derive the topology from the members' views.
 
-    A view is considered only if its server is in a group and can reach more than half of that group. Views that list
-    the same members form a majority if more than half of those members reported them. The primary is the member that
-    more than half of the group reports as the ONLINE primary.
+    A view is considered only if its server is in a group and can reach more than half of that group. A membership list
+    has a majority if more than half of the members on it report that same list. The primary is the member that more
+    than half of the group reports as the ONLINE primary.
     """
     agreeing: dict[frozenset[str], list[View]] = {}
     for view in views.values():

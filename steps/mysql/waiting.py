@@ -96,7 +96,7 @@ def read_cluster(kube: Kube, cluster: str, credentials: Credentials) -> ClusterS
 
 
 def missing_primary(topology: Topology) -> str:
-    """Describe the failover in progress. The result is empty if there is none or no election is possible."""
+    """Describe the failover in progress. Return "" if there is none, or if the group cannot elect a primary."""
     if topology.primary is not None:
         error = topology.unreachable.get(topology.primary.pod)
         return f"primary {topology.primary.pod} does not respond: {error}" if error else ""

@@ -57,7 +57,7 @@ def read(config_map: Mapping[str, Any]) -> DeadLetter:
 
 
 def matches_run(letter: DeadLetter, workflow: Mapping[str, Any]) -> bool:
-    """Return whether a Workflow is the run that a dead letter requested."""
+    """Return whether a Workflow has the name, template and parameters that a dead letter's event requested."""
     spec = workflow.get("spec") or {}
     parameters = (spec.get("arguments") or {}).get("parameters") or []
     return (

@@ -49,8 +49,9 @@ class ReapOutputs:
 def reap(namespace: str) -> ReapOutputs:
     """Roll back drills whose workflow has finished or was deleted, and remove leftover scratch clusters.
 
-    Dead letters are deleted if their run exists. The others are counted and logged. Meanwhile, the step sends the
-    notifications that no run has sent itself.
+    The step also handles dead letters, which record events for which no run could be created. It deletes a dead letter
+    if the requested run exists after all, and counts and logs the rest. In parallel, it sends any notifications that
+    runs did not send themselves.
     """
     from steps.kube.client import connect
     from steps.notify.sweep import sweeping
@@ -94,20 +95,20 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     all_locks = [*locks.values(), *(entry.lock for entry in entries), *(lock for _, lock in cordons), *policies]
     now = datetime.now(UTC)
     stale = {lock.workflow for lock in all_locks if is_stale(lock, phases, now)}
-    # Handle these faults last, because rolling them back may restart servers.
+    # Roll back set-config and upgrade-cluster last, because their rollbacks may restart servers, which is slow.
     slow_faults = (settings_undo.NAME, rollback.NAME)
     slow = {name: lock for name, lock in locks.items() if lock.fault in slow_faults and lock.workflow in stale}
     wait_for_pods(kube, stale)
     count, errors = 0, ErrorCollector()
     with errors.collect(what="idle label of schedule-binlogs"):
         resume_if_needed(kube)
-    # Stopping an orphaned drill is enough, because the drill then rolls back its own changes.
+    # Stop the drills whose game day has ended. Each one then rolls back its own changes.
     for run in stop_drills.orphans(runs):
         with errors.collect(run=run, what="orphaned drill of a game day"):
             stop_drills.stop(kube, run)
             count += 1
-    # Find cordons and NetworkPolicies directly instead of through the cluster lock.
-    # A terminated drill may have cordoned a node after its rollback, or its cluster may have been deleted.
+    # Remove stale cordons and NetworkPolicies even if no cluster lock refers to them.
+    # A terminated drill may have cordoned a node after its rollback ran, or its cluster may have been deleted.
     for node, note in cordons:
         if note.workflow in stale:
             with errors.collect(node=node, workflow=note.workflow):
@@ -125,7 +126,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
         lock = locks.get(name)
         is_locked = lock is not None and lock.workflow in stale
         with errors.collect(cluster=name):
-            # Read the lock again. Another reap may have undone the drill, and a new drill may have started since.
+            # Read the lock again, because a concurrent `reap` may have released it and a new drill may now hold it.
             if (
                 lock is not None
                 and is_locked
@@ -164,7 +165,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
         with errors.collect(cluster=name, workflow=workflow, what="scratch cluster"):
             log("leftover-found", cluster=name, workflow=workflow, what="scratch cluster")
             count += scratch_cluster.remove(kube, name, workflow, seconds=SCRATCH_TIMEOUT)
-            # Keep a journal entry that belongs to another runbook until that runbook's cleanup has succeeded.
+            # Remove only the scratch cluster's own journal entry. Another runbook's entry is needed for its rollback.
             if (left := journal.find(kube, workflow)) and left.lock.fault == scratch_cluster.NAME:
                 journal.remove(kube, workflow)
     for name, lock in slow.items():
@@ -264,9 +265,10 @@ def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
 
 
 def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
-    """Remove the ledger rows of finished runs, except rows marked to be kept, and return the number of runs cleared.
+    """Delete the rows that finished runs left in the write ledger, and return the number of runs cleared.
 
-    The ledger is dropped if it becomes empty. The work tables of an ended undo-transaction are dropped too.
+    The ledger is the table that test clients write to. Rows marked to be kept are not deleted, and the table is dropped
+    if it becomes empty. Work tables left by a finished `undo-transaction` run are dropped too.
 
     Args:
         seconds: Time to wait for a primary, which is required to read the ledger.
@@ -286,8 +288,8 @@ def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
     runs = undo.on_primary(kube, cluster, runs_with_rows, seconds)
     if runs is None:
         return 0
-    # A drill locks its cluster before it creates the write ledger.
-    # Check the lock after reading the ledger, so that the rows of a running drill are never deleted.
+    # A drill locks its cluster before it writes to the ledger.
+    # If the cluster is unlocked after the ledger was read, none of the rows that were read belong to a running drill.
     current_cluster = kube.find("innodbclusters", str(cluster["metadata"]["name"]))
     if current_cluster is None or cluster_lock.read(current_cluster) is not None:
         return 0

@@ -90,8 +90,8 @@ def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = 
     """Return all reasons to refuse the rebuild. Each reason ends with a suggested action.
 
     Args:
-        planned: The errant transactions that the plan named, or None if there is no plan yet. `accept` covers only
-            these transactions, not any that the member has committed since.
+        planned: The errant transactions listed in the plan, or None if there is no plan yet. The `accept` parameter
+            permits discarding only these, not transactions that the member committed after the plan was made.
     """
     if reason := _role_refusal(facts):
         return [*facts.obstacles, reason]

@@ -1,4 +1,7 @@
-"""Waits for a rebuilt member and verifies it by SQL, because its pod is ready before the operator has finished."""
+"""Waits for a rebuilt member to rejoin the group, and verifies its data.
+
+The checks use SQL, because the pod becomes Ready before the operator has finished adding the member.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +25,9 @@ from steps.rebuild_member.survey import held_gtids, missing_on
 
 LOOK_SECONDS = 1.0
 COMPARE_SECONDS = 60.0
-"""How long to wait for a transaction that can be compared between the rebuilt member and the primary.
+"""Time to wait until the rebuilt member's binary log has a transaction to compare with the primary's.
 
-There may be none at first, because a cloned server starts with an empty binary log.
+A cloned server starts with an empty binary log, so at first there may be nothing to compare.
 """
 
 _INSTANCES_SQL = "SELECT mysql_server_uuid, instance_name, address FROM mysql_innodb_cluster_metadata.instances"
@@ -56,7 +59,7 @@ def wait_for_member(
     def unmet(snapshot: ClusterSnapshot) -> str:
         nonlocal replaced
         if not replaced:
-            # Even if the old claim is gone now, wait for the next snapshot, because this one may show the old server.
+            # Wait for the next snapshot even if the old claim is gone, because this snapshot may show the old server.
             replaced = volume.old_claim(kube, pod, claim_uid) is None
             return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
         if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
@@ -64,8 +67,9 @@ def wait_for_member(
         primary, member = _primary_and_member(snapshot.topology, pod)
         if member.id == old_uuid:
             raise StepError(
-                f"{pod} has a new claim but still the server UUID {old_uuid}, so its old data was not erased. Check "
-                "how the storage class provisions volumes, and whether the claim template names a volume or a source."
+                f"{pod} has a new claim but still reports its old server UUID {old_uuid}, so its old data was not "
+                "erased. Check how the storage class provisions volumes, and whether the claim template sets "
+                "volumeName or dataSource."
             )
         with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
             stale = stale_rows(query(connection, _INSTANCES_SQL), member, old_uuid)
@@ -80,8 +84,8 @@ def wait_for_member(
     except TimedOut as error:
         state = str(error).partition("Check the pod events")[0]
         raise TimedOut(
-            f"{state}The operator continues without this run. Check the pod's events and the operator's log, and run "
-            f"check-cluster later. A new run of {NAME} would delete the new volume and start over."
+            f"{state}The operator keeps trying to add the member. Check the pod's events and the operator's log, and "
+            f"run check-cluster later. A new run of {NAME} would delete the new volume and start over."
         ) from error
 
 

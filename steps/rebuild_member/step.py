@@ -72,7 +72,7 @@ def rebuild_preflight(
     """Check that a member can be rebuilt safely, and show the plan. A dry run ends after this step."""
     accepted = parse_accepted(accept)
     kube = client.connect(namespace)
-    # Fail if the cluster's declaration is unreadable, because it may mark the cluster as requiring approval.
+    # Fail if the cluster's declaration is unreadable, because it might say that a rebuild needs approval.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
     pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
     credentials = root_credentials(kube, resource)
@@ -112,7 +112,8 @@ def rebuild_member(
 ) -> RebuildMemberOutputs:
     """Delete a member's claim and pod, and wait until its replacement is ONLINE and agrees with the primary.
 
-    The progress is read from the claim, not from the lock, so a retry is safe even after the lock was released.
+    A retry uses the state of the PersistentVolumeClaim to determine how far the rebuild got. It is therefore safe even
+    if the cluster lock has been released.
     """
     accepted = parse_accepted(accept)
     try:

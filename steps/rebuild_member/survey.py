@@ -82,7 +82,7 @@ def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Fact
     facts = replace(facts, donor_comparison=_compare(topology, donors(topology, pod), credentials))
     if facts.silence:
         return facts
-    # Connect through the pod's address, because the binary log is readable even if the server has left the group.
+    # The member may have left the group, so take its address from its pod. Its binary log is still readable.
     address = server_addresses(kube.servers(topology.cluster)).get(pod, "")
     own = replace(primary, id=topology.views[pod].own_id, role="", pod=pod, address=address)
     return replace(facts, own_comparison=_compare(topology, (primary, own), credentials))
@@ -97,7 +97,7 @@ def held_gtids(address: str, pod: str, credentials: Credentials) -> GtidSet:
 
 
 def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> GtidSet:
-    """Return the transactions in `gtids` that the primary lacks, after giving it time to commit them."""
+    """Return the transactions in `gtids` that the primary still lacks after a short wait for in-flight commits."""
     with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
         return GtidSet.parse(beyond_primary(connection, str(gtids)))
 
@@ -109,7 +109,7 @@ def _compare(topology: Topology, members: tuple[Member, ...], credentials: Crede
 
 
 def _cluster_refusals(snapshot: ClusterSnapshot, pod: str, workflow: str) -> list[str]:
-    # The member to rebuild may be missing from the cluster metadata, but all other members must be registered.
+    # Ignore the operator's pending work on the member to rebuild. Pending work on any other member blocks the rebuild.
     pending = replace(
         snapshot.pending,
         unregistered=tuple(name for name in snapshot.pending.unregistered if name != pod),

@@ -62,7 +62,7 @@ def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
             kube.delete("persistentvolumeclaims", claim_of(pod), uid=uid)
             log("member-claim-deleted", claim=claim_of(pod), uid=uid)
         if (holder := _holder(kube, cluster, pod, uid)) is not None:
-            # If the pod is already gone or replaced, do nothing, because a new pod cannot mount a deleted claim.
+            # Ignore a pod that was deleted or replaced in the meantime. Its replacement cannot mount the deleted claim.
             with suppress(NotFound, Conflict):
                 kube.delete("pods", pod, uid=holder["metadata"]["uid"])
                 log("member-pod-deleted", pod=pod)
@@ -79,10 +79,10 @@ def unfinished_message(cluster: str, pod: str) -> str:
 
 
 def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    """Log a warning if the run that left `lock` deleted the claim but ended before it deleted the pod.
+    """Log a warning if the rebuild that held `lock` deleted the member's claim but not its pod.
 
-    The pod is not deleted here, because that run was stopped or refused and the member may since have become the
-    primary.
+    This function does not delete the pod. The rebuild was stopped or refused, and the member may have become the
+    primary since then.
     """
     pod, uid = (str(lock.previous_state.get(key) or "") for key in ("member", "claim_uid"))
     # Ignore an invalid pod name, which means that the lock was edited manually.
@@ -98,5 +98,5 @@ def _holder(kube: Kube, cluster: str, pod: str, uid: str) -> Object | None:
     found = next((server for server in kube.servers(cluster) if name_of(server) == pod), None)
     if found is None or is_terminating(found) or not found["spec"].get("nodeName"):
         return None
-    # Read the claim after the pod. If the old claim still exists now, the pod cannot have mounted a new one.
+    # Read the claim after the pod. If the old claim still exists, no new claim exists yet, so the pod uses the old one.
     return found if old_claim(kube, pod, uid) is not None else None

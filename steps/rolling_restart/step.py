@@ -35,7 +35,7 @@ NAME = "rolling-restart"
 """Name of the step, which is also stored as `fault` in the cluster lock."""
 
 SWITCH = "switch"
-"""Name of the primary switch in the downtime measurement. Each restart is named after its pod."""
+"""Name of the primary switch's phase in the downtime measurement. A restart's phase is named after the pod."""
 
 WIDTH = 80
 """Maximum width of the summary, in columns."""
@@ -98,7 +98,10 @@ class RunSummary:
         return self.impact
 
     def complete(self) -> None:
-        """Record the servers that an interrupted attempt had stopped as restarted, once all restarts are done."""
+        """After a resumed run has finished, record the planned pods that this attempt did not restart itself.
+
+        An earlier, interrupted attempt must have restarted them.
+        """
         if self.resumed:
             self.before += tuple(pod for pod in self.plan.order if pod not in self.done_now)
 
@@ -106,7 +109,7 @@ class RunSummary:
         """Log an event, and record it if it completes a restart or a switch."""
         if self.writes is not None and progress.kind in ("restarting", "switching"):
             with self.writes.during(SWITCH if progress.kind == "switching" else progress.pod):
-                pass  # The block is empty because a phase lasts until the next phase starts.
+                pass  # Only mark the start of the measurement phase. It lasts until the next phase starts.
         progress.write_log()
         if progress.kind in ("restarted", "switched"):
             self.events.append(progress)

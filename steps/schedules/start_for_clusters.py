@@ -54,7 +54,7 @@ TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
 FAILED = ("Failed", "Error")
 
 WEEKLY_BACKUP = "tiphys.dev/weekly-backup"
-"""Annotation with the parameters of an additional weekly backup. The nightly schedule starts it on the given `day`."""
+"""Annotation with the parameters of an additional weekly backup. Its `day` parameter selects the weekday."""
 WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 
 
@@ -267,7 +267,7 @@ def create_run(kube: Kube, run: Object) -> int:
         labels = existing["metadata"].get("labels") or {}
         wanted = run["metadata"]["labels"]
         if any(labels.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
-            # Fail rather than skip the scheduled run. A webhook caller could have chosen the same run name.
+            # An unrelated run, such as one from a webhook, has this name. Fail rather than silently skip the schedule.
             raise ScheduleProblem(
                 f"today's run was not started, because the run {name} already exists and was not created by a "
                 f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). See `tiphys logs {name}`, "
@@ -307,7 +307,7 @@ def _age_problems(kube: Kube, clusters: Sequence[Object], template: str, limit: 
 
 
 def age_problem(catalog: Catalog, backups: Sequence[Backup], template: str, limit: timedelta, first: bool) -> str:
-    """Return a message if a cluster's newest good backup or passed verification is too old, or an empty string.
+    """Return a message if the newest usable backup or successful verification is too old, otherwise an empty string.
 
     Args:
         catalog: Provides the current time.

@@ -71,15 +71,16 @@ def set_everywhere(
     """Set dynamic variables on all members, and reset persisted values that would override a static setting.
 
     Members are changed one at a time, and each must still accept connections before the next is changed. Nothing is
-    persisted until all members have accepted all settings, because a persisted value would survive the restart that
-    repairs a member.
+    persisted until all members have accepted all settings. Until then, a member that a bad value has broken can be
+    repaired by restarting it.
 
     Args:
         members: An open connection for each pod. The session's ``sql_mode`` is changed.
         settings: The new settings for each pod, already validated (see :mod:`steps.set_config.validate`).
         static: Names of the variables that need a restart. Their values come from the ConfigMap.
-        persist: Also write the values to mysqld-auto.cnf, because a restarted container reads its pod's old option
-            file. If pods are about to be restarted, persist afterwards instead.
+        persist: Whether to also write the values to mysqld-auto.cnf. Otherwise a container restart would lose them,
+            because the pod keeps its old option file. If pods are about to be restarted, pass False and persist the
+            values afterwards.
         verify_connection: Runs a query on a new connection to a pod's server, and raises SettingRejected if that fails.
 
     Raises:
@@ -171,7 +172,7 @@ def _set(connection: Any, scope: str, variable: SavedVariable) -> None:
     except mysql.connector.Error as error:
         if variable.value or error.errno != WRONG_VALUE:
             raise
-        # The server rejected the empty value, which may stand for NULL, so restore the default instead.
+        # A saved empty string may have been NULL originally. The server rejected it, so set the variable to DEFAULT.
         query(connection, f"{sql}DEFAULT")
 
 

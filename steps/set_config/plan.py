@@ -26,7 +26,7 @@ class MemberSettings:
     Attributes:
         settings: Global variables by name.
         persisted: Values in mysqld-auto.cnf by name. They override all option files.
-        sources: The ``variable_source`` of each variable whose default is requested.
+        sources: The ``variable_source`` of each variable that is to be set to DEFAULT.
     """
 
     pod: str
@@ -45,7 +45,8 @@ class MemberSettings:
     def runs_with(self, one: Setting) -> bool:
         """Return whether a setting is currently in effect on the member.
 
-        A request for DEFAULT matches only the compiled-in default, not a variable that was set to DEFAULT at run time.
+        If the setting requests DEFAULT, the variable's source must be COMPILED. A variable that was set to DEFAULT at
+        run time has a different source, and does not match.
         """
         if one.is_default:
             return self.sources.get(one.name) == COMPILED

@@ -26,7 +26,10 @@ from steps.polling import now
 from steps.set_config.apply import SettingRejected
 
 SPARED = "spared"
-"""Placeholder identity for a pod that must not be restarted. It matches no real pod."""
+"""Placeholder UID for a pod that must not be restarted.
+
+It differs from the pod's real UID, so the rolling restart treats the pod as already restarted.
+"""
 ENDS = 2
 """Number of crashes in a new pod after which a server is considered unable to start with the settings."""
 LOOK_SECONDS = 1.0
@@ -48,10 +51,10 @@ def roll(
 ) -> list[str]:
     """Restart the given pods one at a time, as rolling-restart does. Return the pods that were restarted.
 
-    The cluster may have any size, because set-config has already checked `allow-outage`.
+    The cluster's size is not checked here, because set-config has already required `allow-outage` for a small cluster.
 
     Args:
-        identities: Identity of each pod before the change. A pod counts as restarted once its identity differs.
+        identities: UID of each pod before the change. A pod is considered restarted once its UID has changed.
         workflow: Owner of the cluster lock.
         seconds: Timeout for each member. 0 derives it from the pod's grace period.
         stop_reason: Polled during the restart. A non-empty result stops it.
@@ -117,7 +120,7 @@ class _CrashWatcher:
 
 
 def _first_error(kube: Kube, pod: str) -> str:
-    """Return the first error in the log of a pod's crashed server, as a suffix for a message."""
+    """Return the first error in a crashed server's log, prefixed with ": ", or an empty string if none is found."""
     for previous in (True, False):
         try:
             match = _ERROR.search(kube.log(pod, SERVER_CONTAINER, lines=LOG_LINES, previous=previous))
@@ -137,7 +140,7 @@ def bring_back(
     A restarted pod whose server crashes is deleted, so that its replacement reads the current ConfigMap.
 
     Args:
-        identities: Identity of each pod before it was restarted.
+        identities: UID of each pod before it was restarted.
 
     Raises:
         TimedOut: The group is still degraded.

@@ -132,7 +132,7 @@ ONLY: dict[str, tuple[frozenset[str], str]] = {
     "replica_preserve_commit_order": (frozenset({"ON", "1"}), "members would commit in different orders"),
     "default_storage_engine": (frozenset({"INNODB"}), "a group replicates InnoDB tables only"),
 }
-"""Settings that have only a few safe values in a group, each with those values (in uppercase) and the reason."""
+"""Settings that have only a few safe values in a group. Maps each name to the uppercase safe values and a reason."""
 
 _RESERVED_REASONS = {
     re.compile(".*(plugin|keyring|component).*"): "it controls which code the server loads",
@@ -221,7 +221,7 @@ def forbidden(settings: Sequence[Setting]) -> list[str]:
     for setting in settings:
         # Treat the old "slave" names as aliases of the "replica" names.
         name = setting.name.replace("slave", "replica")
-        short_name = name.rpartition(".")[2]  # The name without a component prefix.
+        short_name = name.rpartition(".")[2]  # Strip the component prefix, if there is one.
         if RESERVED_VARIABLES.fullmatch(name) or RESERVED_VARIABLES.fullmatch(short_name):
             reasons = (
                 reason

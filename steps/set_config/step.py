@@ -104,7 +104,7 @@ def set_config(
     try:
         config_survey = inspect_config(kube, snapshot, credentials, requested)
     except StepError as error:
-        # If a member or the ConfigMap is missing, a dry run has no plan, so report only the failed safety checks.
+        # No plan can be made without every member and the ConfigMap, so report any failed safety checks instead.
         if guards:
             raise Refused.because([*guards, *forbidden(requested or [])]) from error
         raise
@@ -205,9 +205,10 @@ def _apply(
 def _set_dynamic(
     kube: Kube, cluster: str, credentials: Credentials, plan: Plan, before: SavedConfig, *, persist: bool
 ) -> None:
-    """Set the dynamic variables, verify them if `persist` is set, and restore the old values on failure.
+    """Set the dynamic variables on all members, and restore the old values on failure.
 
-    The connections are opened first, because a setting may prevent new ones.
+    If `persist` is true, the values are also persisted and verified. All connections are opened before the first
+    change, because a new setting may make the server reject new connections.
     """
     addresses = _addresses(kube.servers(cluster), plan)
 

@@ -53,7 +53,7 @@ def inspect_config(
     refusals, notes, dropped = list[str](), list[str](), tuple[str, ...]()
     if requested is None:
         written = of_names(settings_of(files.mycnf or ""))
-        # Skip forbidden settings. A my.cnf may contain super_read_only=ON, which would stop writes on the primary.
+        # Do not apply forbidden settings from spec.mycnf. For example, super_read_only=ON would stop all writes.
         selected = [setting for setting in written if not forbidden([setting])]
         notes += [f"stored, but not applied to any member: {why}" for why in forbidden(written)]
         after, dropped = config_as_in_spec(files)

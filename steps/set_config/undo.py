@@ -36,9 +36,9 @@ class SavedConfig:
 
     Attributes:
         files: The stored configuration before the change.
-        wrote: The configuration that the run stores.
+        wrote: The configuration that the run writes.
         members: The previous variables of each member, by pod name.
-        servers: The identity of each pod.
+        servers: The UID of each pod before the change.
     """
 
     files: StoredConfig
@@ -127,7 +127,7 @@ def _on_each_member(
     results, failures = {}, []
     for pod, saved in before.members.items():
         if not addresses.get(pod):
-            # An unavailable member cannot be skipped, because it will restart with the values persisted on its volume.
+            # Fail if a member is unavailable, because it would restart with the new values still persisted.
             if int(pod.rpartition("-")[2]) < instances:
                 failures.append(f"{pod}: it is unavailable")
             else:
@@ -147,7 +147,7 @@ def _on_each_member(
 
 
 def _differing_pods(kube: Kube, cluster: str, user: Credentials, before: SavedConfig) -> list[str]:
-    """Return the pods in which a static variable matches neither its previous value nor the stored configuration."""
+    """Return the pods on which a static variable has not returned to its previous runtime or configured value."""
 
     def differs(connection: Any, saved: tuple[SavedVariable, ...]) -> bool:
         static = [variable for variable in saved if not variable.dynamic]

@@ -46,7 +46,7 @@ USED = {
     "WHERE user IS NOT NULL",
     "max_prepared_stmt_count": f"{_STATUS}('Prepared_stmt_count')",
 }
-"""Limits that lock clients out if they are set too low, each with the query for its current usage."""
+"""Limits that can lock clients out if they are set too low. Each maps to the query for its current usage."""
 DEFAULTS = {"max_connections": 151, "max_user_connections": 0, "max_prepared_stmt_count": 16382}
 """Default values of the limits in `USED` on MySQL 9.7.4.
 
@@ -88,8 +88,8 @@ class Kind:
 def check(connection: Any, settings: Sequence[Setting]) -> list[Answer]:
     """Validate each setting on a server without changing its global values.
 
-    A dynamic variable without a range, such as a list of keywords or a name, is tested in this session if it has a
-    session scope. Otherwise its value is not checked until it is set.
+    A dynamic variable that has no numeric range, such as one that takes a name or a list of keywords, is tested by
+    setting its session value. If such a variable has no session scope, its value cannot be validated in advance.
 
     Raises:
         mysql.connector.Error: The connection was lost, or the user may not set variables.
@@ -98,7 +98,7 @@ def check(connection: Any, settings: Sequence[Setting]) -> list[Answer]:
 
 
 def sources_of(connection: Any, settings: Sequence[Setting]) -> dict[str, str]:
-    """Return the ``variable_source`` of each variable whose default is requested."""
+    """Return the ``variable_source`` of each variable that `settings` sets to DEFAULT."""
     names = [setting.name for setting in settings if setting.is_default]
     return {name: str(rows[0][0]) for name in names if (rows := query(connection, SOURCE_SQL, [name]))}
 
@@ -130,7 +130,10 @@ def _check(connection: Any, setting: Setting) -> Answer:
 
 
 def _refusal(connection: Any, setting: Setting) -> mysql.connector.Error | None:
-    """Return the error that the server would give if a variable were set to its current or default value."""
+    """Return the error that the server gives for setting a variable globally, or None. Nothing is changed.
+
+    The test assigns DEFAULT if the setting requests it, and otherwise the variable's current value.
+    """
     value = "DEFAULT" if setting.is_default else f"@@GLOBAL.{quoted(setting.name)}"
     try:
         query(connection, f"SET GLOBAL {quoted(setting.name)} = {value}, SESSION sql_mode = '{NO_MODE}'")
@@ -149,7 +152,7 @@ def _not_in_a_session(connection: Any, setting: Setting) -> str:
         query(connection, f"SET SESSION {name} = %s", [typed(connection, setting.name, setting.value)])
         query(connection, f"SET SESSION {name} = DEFAULT")
     except mysql.connector.Error as error:
-        # Refuse only for an invalid value. Errors such as global-only (1229) or access denied do not rule it out.
+        # Report only invalid-value errors. Others, such as 1229 (global only), say nothing about the value.
         return f"{setting.name}={setting.written}: {error.msg}" if error.errno in NO_VALUE else ""
     return ""
 
@@ -193,7 +196,7 @@ def _out_of_range(connection: Any, setting: Setting, now: str) -> str:
         return ""
     if isinstance(setting.value, str) or (kind == "Integer" and isinstance(setting.value, float)):
         return f"{setting.name}={setting.written}: expected {'a whole number' if kind == 'Integer' else 'a number'}"
-    # Skip the range check if the bounds are equal, because component variables always report 0 to 0.
+    # Skip the range check if the bounds are equal, because MySQL reports the range of component variables as 0 to 0.
     if kind == "Integer" and low and high and low != high and not int(low) <= setting.value <= int(high):
         return f"{setting.name}={setting.written} is out of range: expected {low} to {high}"
     if kind == "Integer" and isinstance(setting.value, int):
@@ -227,7 +230,7 @@ def _older_kind(connection: Any, name: str) -> Kind:
             return Kind("Boolean")
         low, high = query(connection, OLDER_RANGE_SQL, [name])[0]
         return Kind("Integer" if isinstance(value, int) else "Numeric", str(low), str(high))
-    # MySQL 8 does not report which variables are enumerations, so assume one unless the value is empty or numeric.
+    # MySQL 8 does not report which variables are enumerations, so treat any non-empty, non-numeric value as one.
     return Kind("Enumeration" if value and not str(value).isdigit() else "String")
 
 

@@ -46,7 +46,7 @@ class Finding:
 
 
 ACCEPTABLE = ("tables-without-key", "cascading-foreign-keys", "serializable-sessions", "open-transactions")
-"""Findings that the user may accept, because they make writes fail with an error rather than lose data."""
+"""Findings that the user may override with `accept`. These problems can make writes fail, but cannot lose data."""
 
 
 @dataclass(frozen=True)
@@ -253,9 +253,9 @@ def unaccepted(findings: Collection[Finding], accepted: Collection[str]) -> list
 def numbering(servers: Mapping[str, Server]) -> dict[str, tuple[int, int]]:
     """Return a new auto_increment_increment and auto_increment_offset for each pod, or nothing if no change is needed.
 
-    Group Replication sets an increment of 7 and uses the server ID as the offset. The operator's server IDs start at
-    1000, and the MySQL manual says that an offset greater than the increment is ignored. 9.7.4 generated distinct
-    values anyway, but that is not guaranteed.
+    By default, Group Replication sets an increment of 7 and uses the server ID as the offset. The operator's server IDs
+    start at 1000, and the MySQL manual says that an offset greater than the increment is ignored, so members could
+    generate the same values. MySQL 9.7.4 generated distinct values in a test, but that is not guaranteed.
     """
     increments = {server.increment for server in servers.values()}
     offsets = {server.offset for server in servers.values()}

@@ -45,8 +45,8 @@ def write_through(
     writers = {}
     first = primaries[0]
     with session(first.address, SERVER_PORT, credentials, what=first.pod) as connection:
-        # Drop the table to clear any rows from an earlier attempt.
-        # DELETE is unsafe, because it would stop the applier on a member that is missing one of the rows.
+        # Clear the rows of an earlier attempt by dropping the table.
+        # Do not use DELETE, because it would stop the applier on any member that is missing one of the rows.
         query(connection, f"DROP TABLE IF EXISTS {TABLE}")
         for statement in CREATE:
             query(connection, statement)
@@ -57,7 +57,7 @@ def write_through(
                 server = _write(pod["status"]["podIP"], credentials, row, pods, name_of(pod), deadline)
                 writers[name_of(pod)] = pods[server]
                 log("write-verified", router=name_of(pod), server=pods[server])
-            # Wait before dropping the table, so that no member still has a row to apply.
+            # Wait until every member has applied the test rows before the table is dropped.
             for member in topology.members:
                 if member.state == "ONLINE" and member.address:
                     _wait_for_rows(member, credentials, len(routers), deadline)

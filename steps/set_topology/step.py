@@ -82,7 +82,7 @@ class SetTopologyOutputs:
     "--timeout-seconds",
     type=click.IntRange(5, 3600),
     default=120,
-    help="Timeout for the switch in seconds. The same timeout then applies to the Routers.",
+    help="Timeout for the switch in seconds. The Routers then get the same time to accept writes in the new mode.",
 )
 @dry_run_option
 def set_topology(
@@ -107,7 +107,7 @@ def set_topology(
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
-    # Skip the wait for the operator's pending work when leaving multi-primary mode, in which that work never completes.
+    # Do not wait for the operator when leaving multi-primary mode, because it cannot finish its work in that mode.
     is_multi = target is Mode.MULTI
     snapshot = (
         read_settled_cluster(kube, cluster, credentials) if is_multi else read_cluster(kube, cluster, credentials)

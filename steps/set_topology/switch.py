@@ -39,7 +39,7 @@ def to_multi(
     # Keep values that an interrupted attempt already saved, because they are the original settings.
     note = replace(note, numbers={**previous, **note.numbers})
     multi_primary.write(kube, cluster, note)
-    # Set the auto-increment variables before the switch. Group Replication would override them if left at the default.
+    # Set the auto-increment variables before the switch, because Group Replication overrides unchanged defaults.
     _set_auto_increment(group.topology, credentials, numbers)
     if group.mode is not Mode.MULTI:
         _switch_mode(_reachable_member(group.topology), credentials, TO_MULTI, (), seconds)

@@ -93,8 +93,8 @@ class SwitchPrimaryOutputs:
     "--timeout-seconds",
     type=click.IntRange(5, 3600),
     default=60,
-    help="Timeout for the switch in seconds, in addition to transaction-seconds. The same timeout then applies to the "
-    "Routers.",
+    help="Timeout for the switch in seconds, in addition to transaction-seconds. The Routers then get the same time "
+    "to send writes to the new primary.",
 )
 @dry_run_option
 def switch_primary(

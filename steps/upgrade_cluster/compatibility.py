@@ -191,10 +191,10 @@ def _settings(inventory: Inventory, current: Version, target: Version) -> list[F
 
 
 def _persisted(inventory: Inventory, current: Version, target: Version) -> list[Finding]:
-    """Report removed variables in mysqld-auto.cnf, which mysqld skips (9.7.2, sql/persisted_variable.cc).
+    """Report variables in mysqld-auto.cnf that the target version has removed.
 
-    Every 8.0 cluster created by the operator has such a variable, because MySQL Shell persists
-    `binlog_transaction_dependency_tracking`.
+    They do not block the upgrade, because mysqld ignores them (9.7.2, sql/persisted_variable.cc). Every 8.0 cluster
+    created by the operator has such a variable, because MySQL Shell persists `binlog_transaction_dependency_tracking`.
     """
     return [
         Finding(

@@ -77,7 +77,10 @@ def resume_updates(kube: Kube, name: str) -> None:
 
 
 def unrecoverable(pod: Object, version: str, container: str = SERVER_CONTAINER) -> str:
-    """Return why a pod with this image version cannot start, or an empty string if it may still start."""
+    """Return why a pod with the image tag `version` cannot start.
+
+    Return an empty string if the pod may still start or has a different tag.
+    """
     if tag(pod["spec"], container) != version or pod["metadata"].get("deletionTimestamp"):
         return ""
     status = pod.get("status") or {}

@@ -34,7 +34,7 @@ class Operator:
     Attributes:
         tag: Tag of the operator's image.
         source: Description of where the tag was found.
-        is_sure: Whether the tag is from the running operator. Otherwise the operator may have been upgraded since.
+        is_sure: Whether the tag was read from the running operator. A tag from any other source may be out of date.
     """
 
     tag: str
@@ -66,7 +66,7 @@ def _candidates(deployments: Sequence[Object], cluster: Object, servers: Sequenc
         if (tag := _tag(deployment["spec"]["template"]["spec"], DEPLOYMENT))
     ]
     # With several operators, it is unknown which one manages this cluster, so assume the newest.
-    # A wrong guess is harmless, because an operator rejects MySQL versions that it does not support.
+    # If the actual operator is older, it rejects a MySQL version that it does not support, so no harm is done.
     yield from sorted(running, key=lambda operator: operator.newest, reverse=True)
     for pod in sorted(servers, key=lambda server: str(server["metadata"].get("creationTimestamp") or ""), reverse=True):
         if tag := _tag(pod["spec"], SIDECAR):

@@ -183,9 +183,9 @@ def _previous_version(kube: Kube, snapshot: ClusterSnapshot, target: Version) ->
 def _backup(
     cluster: str, namespace: str, request: UpgradeRequest, backups: Catalog | str | None, current: Version
 ) -> tuple[str, str]:
-    """Check for a recent backup, and return a (description, refusal) pair in which one item is empty.
+    """Check for a recent backup. Return `(description, "")` if the check passes, and `("", refusal)` if it fails.
 
-    A physical backup counts only if a cluster of the version before the upgrade, `current`, can restore it.
+    A physical backup is considered only if it can be restored on `current`, the version before the upgrade.
     """
     if request.backup_max_age is None or backups is None:
         return "not required (backup-max-age=0)", ""

@@ -14,7 +14,7 @@ class VersionReverted(StepError):
 
 
 def sync_refusals(cluster: Object, target: str) -> list[str]:
-    """Return a refusal if Argo CD or Flux syncs the cluster, and otherwise an empty list."""
+    """Return a refusal if Argo CD or Flux manages the cluster, because a sync would revert the new version."""
     manager = gitops.manager_of(cluster)
     if manager is None or not manager.syncs:
         return []
@@ -50,6 +50,6 @@ def require_version(cluster: Object, target: str) -> None:
     raise VersionReverted(
         f"spec.version of {cluster['metadata']['name']} was changed from {target} to {current or '(unset)'} during "
         f"the upgrade, {f'probably by {manager}' if manager else 'by another client'}, so the upgrade was stopped. "
-        f"Do not delete a pod that runs {target}: its replacement would start another image on upgraded data files. "
-        f"{pause}, then run the upgrade again."
+        f"Do not delete a pod that runs {target}, because its replacement would start a different MySQL version on "
+        f"the upgraded data files. {pause}, then run the upgrade again."
     )

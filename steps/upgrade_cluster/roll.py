@@ -97,7 +97,7 @@ class RollingUpgrade:
             unrecoverable=self._unrecoverable,
         )
         self.verify()
-        # Check spec.version once more before the caller resumes rolling updates.
+        # Check that spec.version was not reverted, because the caller resumes rolling updates next.
         # If the version had been reverted, the StatefulSet would roll the old image out to every server.
         self._require_version()
 
@@ -176,10 +176,10 @@ class RollingUpgrade:
                 self._unrecoverable_looks[name] = self._unrecoverable_looks.get(name, 0) + 1
                 if self._unrecoverable_looks[name] > ROUTER_LOOKS:
                     raise StepError(
-                        f"Router {name} does not start with {self.target}: {why}. No server was changed, and the old "
-                        "Routers are still serving."
+                        f"Router {name} failed to start on version {self.target}: {why}. No server was changed, and "
+                        "the old Routers are still serving."
                     )
 
 
 ROUTER_LOOKS = 20
-"""Number of checks (two per second) that must find a Router pod unrecoverable before the upgrade fails."""
+"""Number of polls (two per second) in which a Router pod may be unable to start before the upgrade fails."""

@@ -155,14 +155,14 @@ def _require_rollback_possible(servers: list[Object], before: Mapping[str, Any])
     changed = [name_of(pod) for pod in servers if tag(pod["spec"], SERVER_CONTAINER) == target and has_run(pod)]
     if changed and len(servers) == 1:
         raise RollbackNotPossible(
-            f"{changed[0]}, the only server, has already run {target}, and {before['version']} does not start on "
+            f"{changed[0]}, the only server, has already run {target}, and {before['version']} cannot use "
             f"data files of another series, so nothing was rolled back. Fix the server and run {NAME} with "
             f"version={target} again, or restore a backup into a new cluster of version {before['version']}."
         )
     if changed:
         subject = f"{', '.join(changed)} {'has' if len(changed) == 1 else 'have'}"
         raise RollbackNotPossible(
-            f"{subject} already run {target}, and {before['version']} does not start on data files of "
+            f"{subject} already run {target}, and {before['version']} cannot use data files of "
             "another series, so nothing was rolled back. The group keeps serving with both versions, and the "
             f"StatefulSet does not replace pods (update strategy OnDelete). Either fix the cause and run {NAME} with "
             f"version={target} again to resume, or follow the rollback plan that the run printed."
@@ -170,9 +170,10 @@ def _require_rollback_possible(servers: list[Object], before: Mapping[str, Any])
 
 
 def _delete_broken(kube: Kube, snapshot: ClusterSnapshot, old: str) -> list[str]:
-    """Delete the server pods that are not ready and do not have version `old`, because no controller replaces them.
+    """Delete the server pods that are not ready and whose image is not version `old`.
 
-    A pod whose member is still ONLINE is kept if the group would lose its quorum without that member.
+    The StatefulSet does not replace these pods by itself. A pod is kept if its member is still ONLINE and the group
+    would lose its quorum without it.
     """
     changes = []
     voting = {member.pod for member in snapshot.topology.members if member.state == "ONLINE"}
@@ -206,7 +207,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
 
     goal, deadline = f"{cluster}: all members are ONLINE", now() + MEMBER_SECONDS
     snapshot = wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
-    # Skip pods that already run the old version by giving them the placeholder UID "-", which matches no pod.
+    # Record the UID "-" for pods that already run the old version, so that they appear to have been restarted.
     identities = {
         name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else "-"
         for pod in snapshot.servers
@@ -218,7 +219,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
         kube,
         cluster,
         credentials,
-        # Allow an outage. If the cluster has fewer than three servers, the user already allowed one for the upgrade.
+        # A cluster of one or two servers could only be upgraded with `allow-outage`, so the rollback allows it too.
         RestartOptions(method=Method.POD, original_identities=identities, allow_outage=True),
         workflow=lock.workflow,
     )

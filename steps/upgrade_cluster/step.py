@@ -83,8 +83,8 @@ sync_option = option(
     "--sync-paused",
     type=click.BOOL,
     default=False,
-    help="Confirm that Argo CD or Flux will not revert the version, because its sync is paused until Git has the new "
-    "version. A revert can destroy data, so the upgrade of a cluster that they manage is otherwise refused.",
+    help="Confirm that you have paused the Argo CD or Flux sync until Git has the new version. This is required if "
+    "either tool manages the cluster, because a sync that reverts the version can destroy data.",
 )
 
 
@@ -158,7 +158,7 @@ def check_upgrade(
         )
     summary = plan.describe(dry_run=dry_run)
     # Report the required Git change here only if the run ends after this step.
-    # A run that continues reports the Git change later, because it must not be made if the pre-upgrade backup fails.
+    # If the upgrade proceeds, a later step reports the change, because Git must stay as it is if the backup fails.
     ends_here = dry_run or bool(plan.refusals)
     change = git_change(resource, version) if ends_here and not (plan.is_done or plan.path.refused) else ""
     if plan.refusals:
@@ -226,7 +226,7 @@ def upgrade_cluster(
 
     router = None if state.get("router") is None else version
     identities = {str(pod): str(uid) for pod, uid in (state.get("servers") or {}).items()}
-    # The preflight has already required `allow-outage` if a cluster of one or two servers must restart.
+    # Skip the size check, because the preflight has already required `allow-outage` for one or two servers.
     options = RestartOptions(
         method=Method.POD,
         since=None,
@@ -330,7 +330,7 @@ def _lock_state(plan: Plan, snapshot: ClusterSnapshot) -> dict[str, Any]:
     """Return the state that is needed to resume the upgrade or to roll it back."""
     target = str(plan.path.target)
     servers = {
-        # Skip servers that are already upgraded by giving them the placeholder UID "-", which matches no pod.
+        # Record the UID "-" for servers that are already upgraded, so that they appear to have been restarted.
         name_of(pod): server_instance(pod).uid if name_of(pod) in plan.order else "-"
         for pod in snapshot.servers
     }

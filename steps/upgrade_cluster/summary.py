@@ -40,7 +40,7 @@ class RunSummary:
         phases = {"switching": SWITCH, "restarting": progress.pod, "routers": ROUTERS}
         if self.writes is not None and progress.kind in phases:
             with self.writes.during(phases[progress.kind]):
-                pass  # The block is empty because a phase lasts until the next phase starts.
+                pass  # Only mark the start of the measurement phase. It lasts until the next phase starts.
         progress.write_log()
         if progress.kind in ("restarted", "switched", "routers-ready"):
             self.events.append(replace(progress))

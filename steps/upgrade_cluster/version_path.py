@@ -114,5 +114,5 @@ def upgrade_path(current: Version, target: Version) -> Path:
 
 
 def lowest(versions: Sequence[Version]) -> Version:
-    """Return the lowest version, which determines what the whole group supports and where the upgrade path starts."""
+    """Return the lowest of the members' versions. It limits the group's features, and the upgrade starts from it."""
     return min(versions)
