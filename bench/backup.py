@@ -2,8 +2,8 @@
 
 All three take turns reading the same rows from one server, and the two backups write to the same S3 server. Everything
 runs on this machine. The baseline ("floor") is two `mysql --quick` clients that each read half of every table and
-discard it. Startup time is not counted, because MySQL's clients start almost instantly and our process finishes its
-imports first. MySQL Shell is included if it is on the PATH. It writes to a folder, and its startup time is counted.
+discard it. MySQL's clients start almost instantly, so our backup is timed only after its Python imports have finished.
+MySQL Shell is included if it is on the PATH. It writes to a folder, and its startup time is counted.
 
 ``--linear 1000000,10000000`` measures only our backup, at several row counts. ``--tables 3000`` backs up that many
 tables of three rows each, and compares only with mysqldump.
@@ -137,8 +137,8 @@ def child(address: str, parallel: int, memory: int) -> None:
 def processors(without: int) -> float:
     """Return the CPU seconds used so far by this process, its servers and its finished clients.
 
-    `without` is the PID of the backup process. That process is excluded, because it reports its own CPU time without
-    the time spent on imports.
+    `without` is the PID of the backup process, which is excluded here. The backup process reports its own CPU time, so
+    that it can leave out the time spent on imports.
     """
     listed = [path.read_text().split() for path in Path("/proc/self/task").glob("*/children")]
     alive = {int(pid) for pids in listed for pid in pids} - {without}
@@ -232,7 +232,7 @@ def alone_at(bucket: Bucket, size: int, rounds: int, parallel: int, memory: int)
 def compare(bucket: Bucket, rows: int, rounds: int, parallel: int, memory: int) -> dict[str, Any]:
     """Measure a plain read of the rows, mysqldump and our backup in turn."""
     with session(ADDRESS, 3306, ROOT) as connection:
-        # Splitting at the middle `emp_no` halves every table, because all employees have about the same number of rows.
+        # Employees have similar row counts, so splitting at the middle `emp_no` roughly halves each table.
         middle = query(connection, f"SELECT (MIN(emp_no) + MAX(emp_no)) DIV 2 FROM {SCHEMA}.employees")[0][0]
     times: dict[str, list[float]] = {"floor": [], "mysqldump": [], "ours": []} | ({"mysqlsh": []} if SHELL else {})
     cpu_seconds: dict[str, list[float]] = {name: [] for name in times}

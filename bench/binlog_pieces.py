@@ -49,7 +49,7 @@ def recover(cluster: Archived, target: Server) -> None:
 
 
 def measure(cluster: Archived, backed_up: str, delay: float) -> dict[str, float]:
-    """Time the recovery with and without S3 latency. Also time how long a replay takes to resume at 98%."""
+    """Time the recovery with and without S3 latency, and the time to resume a replay that is 98% complete."""
     plain = timed(recover, cluster, backed_up)
     plan = cluster.plan()
     applied = gtids_of(plan.backup) | GtidSet.of(islice(plan.gtids, len(plan.gtids) * 98 // 100))

@@ -1,8 +1,9 @@
 """Counts the S3 requests needed to prune a six-month archive.
 
 The simulated archive covers 180 days, with 21,600 pieces (binlog archive files) per day. Storing all of them would take
-7.8 million objects, so only the oldest pieces (twice ``--removed``) and then one piece per day exist. Requests for
-missing pieces are counted too. The first run removes the oldest pieces, and the second removes none.
+7.8 million objects, so the benchmark stores only the oldest pieces (twice as many as ``--removed``) and one piece for
+each later day. Requests for pieces that were not stored are counted too. The archive is pruned twice. The first run
+removes the oldest pieces, and the second has nothing to remove.
 
 Usage: ``python bench/binlog_prune.py [--removed 5000] [--delay-ms 30]``. Prints one JSON line. It starts its own
 server.
@@ -38,7 +39,8 @@ DAY, DAYS = 21_600, 180
 def measure(made: GeneratedArchive, first_kept: int, delay: float, *, dry_run: bool = False) -> dict[str, object]:
     """Prune the binlog archive once and count the S3 requests.
 
-    Requests and listed keys that refer to retained files are also counted separately.
+    The result also shows how many requests were made for retained archive files, and how many of these files appeared
+    in listings.
     """
     listed: list[str] = []
 

@@ -2,11 +2,11 @@
 
 Requires a running platform (``tiphys up``) with a cluster that allows drills. Each round starts a drill and disrupts it
 at a random time between its first step and its undo step. It kills the running step's process (``--kills``), or stops
-(``--stops``), terminates (``--terminates``) or deletes (``--deletes``) the run. If the run leaves anything behind, one
-reaper is started, as the `reap` CronWorkflow would do. Within one reaper period the group must be complete, and no
-cordon, annotation, intent, ConfigMap entry, NetworkPolicy, stopped process, process or pod of the run, lock or ledger
-may remain. ``--repeat crash:20`` runs undisturbed drills and reports their lost writes and downtimes. ``--aways`` kills
-the API server repeatedly for a few seconds when the undo step starts.
+(``--stops``), terminates (``--terminates``) or deletes (``--deletes``) the run. If the run leaves anything behind, the
+benchmark runs `reap` once. Within one interval of the `reap` CronWorkflow, the group must be complete and the run's
+pods and processes must be gone. No process may still be stopped, and no cordon, annotation, recorded intent, ConfigMap
+entry, NetworkPolicy, lock or ledger table may remain. ``--repeat crash:20`` runs undisturbed drills and reports their
+lost writes and downtimes. ``--aways`` kills the API server repeatedly for a few seconds when the undo step starts.
 
 Prints one line per round and then one JSON line. After a failure, the exit code is 1 and the state is saved under
 ``--dumps``. ``--seed 3 --round kill:7`` repeats one round, with the same drill and the same relative time.
@@ -119,7 +119,7 @@ class Bench:
         self._clean_now = False
 
     def disturbed(self, kind: str, number: int, drill: Drill) -> Round:
-        """Run a drill and disrupt it at a random point. Its last undisturbed run gives the expected duration."""
+        """Run a drill and disrupt it at a random time within the duration of its last undisturbed run."""
         for attempt in range(TRIES):
             rng = random.Random(f"{self._seed}/{kind}/{number}/{attempt}")
             share = rng.random() if kind != "away" else 0.0

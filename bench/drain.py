@@ -47,9 +47,9 @@ WAIT_SECONDS = 600.0
 
 
 class Kubelet(threading.Thread):
-    """A fake kubelet that marks pods Ready and removes each terminating pod after its own delay.
+    """A fake kubelet that marks pods Ready and removes each terminating pod after a per-pod delay.
 
-    `own` holds the termination time in seconds of each removed pod, by UID.
+    `own` maps the UID of each removed pod to the seconds that the pod took to terminate.
     """
 
     def __init__(self, home: Path, slowest: float) -> None:

@@ -95,7 +95,7 @@ def create_data(source: Server, megabytes: int, copies: int, tables: int) -> lis
     ((pool,),) = sql(SOURCE, "SELECT @@innodb_buffer_pool_size")
     sql(
         SOURCE,
-        f"SET GLOBAL innodb_buffer_pool_size = {max(pool, megabytes << 20)}",  # This only speeds up the inserts.
+        f"SET GLOBAL innodb_buffer_pool_size = {max(pool, megabytes << 20)}",  # A larger buffer pool speeds up inserts.
         "ALTER INSTANCE DISABLE INNODB REDO_LOG",
         "CREATE DATABASE bench",
         "CREATE TABLE bench.orders (id INT AUTO_INCREMENT PRIMARY KEY, customer INT, token CHAR(32), at DATETIME,"

@@ -1,7 +1,7 @@
 """Checks the accuracy of drill results with three experiments whose outcome is known in advance.
 
-1. Every Router is frozen (SIGSTOP) for 3.000 s while a drill's ledger runs. The reported write downtime must be within
-   0.1 s of the measured time between SIGSTOP and SIGCONT.
+1. Every Router is frozen (SIGSTOP) for 3.000 s while a drill's clients write. The reported write downtime must be
+   within 0.1 s of the measured time between SIGSTOP and SIGCONT.
 2. One acknowledged row is deleted from every member before verification. The drill must report one lost write and FAIL.
 3. The fault has no effect. The verdict must be INVALID, although there was no loss and no downtime.
 

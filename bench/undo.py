@@ -106,7 +106,7 @@ def with_clients(cluster: Archived, rows: int) -> dict[str, Any]:
         with session(cluster.primary.address, 3306, ROOT) as connection:
             while not ended.wait(0.02):
                 added = f"INSERT INTO bench.orders (id, customer) VALUES ({rows + 4 * len(waits) + number}, 1)"
-                # This statement waits for the row's lock, but changes nothing and so causes no conflict.
+                # This UPDATE waits for the row lock but changes no value, so it does not conflict with the undo.
                 locking = f"UPDATE bench.orders SET note = note WHERE id = {rng.randrange(rows)}"
                 started = time.monotonic()
                 try:

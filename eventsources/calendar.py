@@ -1,7 +1,7 @@
 """The calendar EventSource, which triggers the weekly game day.
 
-While this EventSource is installed, the CronWorkflow `weekly-game-day` starts nothing. The game day's trigger (this
-calendar, a webhook, a release) can then be changed in the Sensor.
+It replaces the CronWorkflow `weekly-game-day`, which starts nothing while this EventSource is installed. Users can then
+edit the Sensor to start game days on another event, such as a webhook request or a release.
 """
 
 from __future__ import annotations

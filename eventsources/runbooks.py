@@ -41,8 +41,8 @@ def build() -> dict[str, Any]:
 def patches() -> dict[str, dict[str, Any]]:
     """Return the overlay patches for this EventSource, by file name.
 
-    With TLS, every endpoint must specify the certificate. The endpoints share one HTTP server, which uses the settings
-    of whichever endpoint starts first.
+    The patch sets the TLS certificate on every endpoint, because all endpoints share one HTTP server, and that server
+    uses the settings of whichever endpoint starts first.
     """
     webhooks = {name: with_tls(webhook) for name, webhook in build()["spec"]["webhook"].items()}
     patch = {

@@ -43,7 +43,7 @@ LOSSES = frozenset({"delete-emptydir-data", "force", "empty-dir", "unmanaged"})
 
 WITHHELD: dict[str, frozenset[str]] = {
     # With these options, a caller could create an empty backup or back up a diverged member.
-    # As the newest backup, it would be restored by `latest` and kept by pruning.
+    # Such a backup would become the newest, so `latest` would restore it and pruning would keep it.
     "backup": frozenset({"include", "exclude", "allow-diverged"}),
     # `mycnf` accepts any server option, including options that write arbitrary files or disable authentication.
     # A caller that can start drills must not also be able to change the cluster's drill, approval or backup settings.
@@ -64,14 +64,14 @@ WITHHELD: dict[str, frozenset[str]] = {
     "recover-table": frozenset({"replace"}),
     # `replace` is withheld because it replaces existing tables with the restored ones.
     # `like` is withheld because it starts pods with another cluster's service account and Secrets.
-    # The other parameters are restricted for the same reasons as in deploy-cluster.
+    # `restore` can create a cluster, so it also withholds the same parameters as `deploy-cluster`.
     "restore": frozenset({"replace", "like", "mycnf", "environment", "drills", "backups", "binlogs"}),
     # `allow-outage` is withheld because it overrides a safety check.
     "scale-cluster": frozenset({"allow-outage"}),
     "rolling-restart": APPLICATION | {"allow-outage"},
     # `settings` is withheld because it accepts any server option. Callers can only reapply the stored configuration.
     "set-config": frozenset({"settings", "allow-outage"}),
-    # Only a manual run may accept a mode change that causes some application writes to be rejected.
+    # Only a manual run may set `accept`, which allows a topology change that makes some application writes fail.
     "set-topology": frozenset({"accept"}),
     "switch-primary": APPLICATION,
     # Only a manual run may accept an irreversible change, such as a new release series or a downgrade.

@@ -1,7 +1,8 @@
 """The resource EventSource, which publishes every change of a MySQL server's pod.
 
-Pods do not carry their cluster's opt-in label `tiphys.dev/incidents`, and an EventSource filter cannot compare the old
-and the new pod. The Sensor `alerts` therefore selects the failures, and the step `dispatch-failure` checks the label.
+An EventSource filter cannot compare a pod's old and new state, so the Sensor `alerts` decides which changes are
+failures. The step `dispatch-failure` then checks whether the cluster has opted in with the label
+`tiphys.dev/incidents`, because that label is not on the pods.
 """
 
 from __future__ import annotations

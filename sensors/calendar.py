@@ -1,7 +1,8 @@
 """The calendar Sensor, which starts one run per scheduled event.
 
-Argo Events may deliver an event twice: once with the time at which it fired, and again after an outage with its
-scheduled time. The run's name contains that time in UTC, truncated to the minute, so both deliveries get the same name.
+Argo Events may deliver an event twice: once stamped with the time at which it fired, and again after an outage, stamped
+with its scheduled time. The run is named after the timestamp in UTC, truncated to the minute. Both deliveries therefore
+produce the same name, and only one run is created.
 """
 
 from __future__ import annotations

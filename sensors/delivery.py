@@ -19,10 +19,10 @@ for the same runbook wait until its retries end.
 """
 
 LETTER_RETRIES = {"steps": 10, "duration": "1s", "factor": 2}
-"""Retries for writing a dead letter, which is the only record of the event.
+"""Retry settings for writing a dead letter, the only record of an event whose run could not be created.
 
-They last 9 to 17 minutes, to outlast an API server outage. If the Sensor stops during that time, the event is
-redelivered.
+The retries continue for 9 to 17 minutes, to outlast an API server outage. If the Sensor stops during that time, the
+event is redelivered.
 """
 
 RATE = {"unit": "Second", "requestsPerUnit": 5}

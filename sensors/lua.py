@@ -32,9 +32,9 @@ def naming(prefix: str, parameters: Iterable[Parameter] = ()) -> str:
 
     If the request has no such header, `event.run` is an empty string.
 
-    A transform also makes Argo parse and re-serialize the event. Otherwise, a duplicate key could bypass the filter,
-    because the filter reads the last occurrence and the trigger reads the first. A null would also arrive as the string
-    "null" instead of being treated as absent.
+    As a side effect, any transform makes Argo parse and re-serialize the event, which prevents two problems. First, a
+    duplicate JSON key could bypass the filter, because the filter reads the last occurrence and the trigger reads the
+    first. Second, a JSON null would arrive as the string "null" instead of being treated as absent.
     """
     return (
         f'local keys = event.header["Idempotency-Key"]\nevent.run = keys and "{prefix}" .. tostring(keys[1]) or ""\n'

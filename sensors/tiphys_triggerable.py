@@ -14,7 +14,7 @@ from steps.alerts.rules import RULES, encode
 NOT_MAPPABLE = frozenset({REPORT, "rebuild-member"})
 """Runbooks to which an alert cannot be mapped.
 
-An alert starts incident-report by default, and a member is never rebuilt automatically.
+`incident-report` needs no mapping, because it is the default. `rebuild-member` must never start automatically.
 """
 
 

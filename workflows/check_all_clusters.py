@@ -1,6 +1,7 @@
 """Checks every cluster in the namespace each hour.
 
-The schedule cannot run `check-cluster`, which requires a `cluster` parameter. It runs a step that lists the clusters.
+The schedule cannot run `check-cluster`, which requires a `cluster` parameter. Instead, it runs a step that lists the
+clusters.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The WorkflowTemplate that the `check-all-clusters` CronWorkflow runs.
 
-One pod checks all clusters. Argo emits one series per metric and node, so the exit handler then loops over the clusters
-with a suspend template of zero duration, which needs no pod. An exit handler also runs after the check has failed, and
-leaves the run's phase and message unchanged.
+One pod checks all clusters, but a workflow node can emit only one series of each metric. To emit one series per
+cluster, the exit handler loops over the clusters with a zero-length suspend template, which needs no pod. The loop is
+in the exit handler so that it also runs after a failed check, without changing the run's phase or message.
 """
 
 from __future__ import annotations

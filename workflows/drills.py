@@ -96,13 +96,13 @@ def drill_template(
             measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
             call(drill_report, report, artifacts={MEASUREMENT: measured})
         with Steps(name="afterwards"):
-            # Continue if the undo fails. After a Stop, an inherited `retryStrategy` makes Argo mark it as failed.
+            # Continue if the undo step fails. Argo marks it as failed after a Stop if it inherits a `retryStrategy`.
             # The report runs after the undo, not in parallel, to give the measuring pod time to save its results.
             undo_step = call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
             undo_step.continue_on = ContinueOn(failed=True, error=True)
             # Run the late report after every failure. The step does nothing if the run already has a report.
-            # Do not test for an existing report in `when`, because that would require `workflow.failures`.
-            # If Argo failed to evaluate that expression, the undo step would not run either.
+            # `when` does not check for an existing report, because it would have to read `workflow.failures`.
+            # If Argo could not evaluate a condition on `workflow.failures`, it would not run the undo step either.
             call(drill_late_report, late_report, when=AFTER_FAILURE)
             # If the drill succeeded but the undo failed, repeat the undo. A second failure makes the run fail.
             call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)

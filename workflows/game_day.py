@@ -65,7 +65,7 @@ def build() -> WorkflowTemplate:
         with Steps(name="game-day"):
             call(game_day_preflight, preflight)
             Step(name="approval", template=approval.name, when=f"{preflight_outputs}.needs-approval}}}} == true")
-            # The drills start only after any required approval, so `needs-approval` also means "was approved".
+            # `needs-approval` can be passed as `approved`, because this step runs only after the approval was given.
             approved = Parameter(name=APPROVED, value=f"{preflight_outputs}.needs-approval}}}}")
             Step(name="drills", template=drills.name, arguments=[approved], when=f"{preflight_outputs}.go}}}} == true")
     return template

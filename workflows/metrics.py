@@ -1,9 +1,11 @@
 """Prometheus metrics that Argo's controller emits after each run. The templates, dashboard and docs share this table.
 
-Metrics are defined on the workflow, not on a step, because a retried step would count twice and a stopped run gets its
-report from the exit handler. Argo substitutes variables before it evaluates `when`, and records a MetricsError for each
-missing one. Outputs are therefore read with expressions that tolerate missing values. The hourly check is an exception:
-it needs one series per cluster, so the steps of its exit handler emit the gauges.
+Metrics are defined on the workflow rather than on a step. A retried step would be counted twice, and the report of a
+stopped run comes from the exit handler instead of the usual step. The exception is the hourly health check. It needs
+one series per cluster, so the steps of its exit handler emit its gauges.
+
+Outputs are read with expressions that tolerate missing values. Argo substitutes variables before it evaluates `when`,
+so a missing variable would cause a MetricsError even if the condition is false.
 """
 
 from __future__ import annotations
@@ -104,12 +106,15 @@ def _result_gauge(name: str, help: str, result: str, *runbooks: str, **more: obj
 
 
 def _health_gauge(name: str, help: str, key: str, **more: object) -> Metric:
-    """Return a gauge for the `check-cluster` output `key`. The hourly check reads the value from `cluster-metrics`."""
+    """Return a gauge for the `check-cluster` output `key`.
+
+    The hourly check of all clusters emits the same gauge, with the value from its `cluster-metrics` output.
+    """
     return _result_gauge(name, help, key, *CHECKS, key=key, **more)
 
 
 def _cluster_gauge(name: str, help: str, key: str) -> Metric:
-    """Return a gauge for a value that has no output of its own. The value is read from `key` in `cluster-metrics`."""
+    """Return a gauge whose value is the field `key` of the JSON output `cluster-metrics`."""
     value = f"{_CLUSTERS} == '' ? '' : fromJSON({_CLUSTERS})[0]['{key}']"
     return Metric(name, help, value, f"{_CLUSTERS} != ''", CHECKS, key=key)
 
@@ -243,8 +248,8 @@ METRICS = (
     _cluster_gauge(
         "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
     ),
-    # `check-cluster` emits its end time, not its start time.
-    # A start time earlier than that of an overlapping hourly check would make the cluster appear to be deleted.
+    # For this metric, `check-cluster` emits the time at which it ends rather than the time at which it started.
+    # A cluster counts as deleted if it was last seen before the latest hourly check, which may overlap this run.
     Metric(
         "tiphys_cluster_seen_timestamp_seconds",
         "Time at which a check last found the cluster or its declaration, as a Unix timestamp.",

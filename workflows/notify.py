@@ -33,9 +33,10 @@ HOOK = f"{NOTIFY}-hook"
 DEADLINE_SECONDS = 120
 """Deadline of the `notify` pod, including the image pull. The run holds its mutex until this pod has finished.
 
-The deadline does not end a pod that cannot be scheduled, so `reap` reports such a pod. Argo applies `timeout` and
-`pendingTimeout` to a pending pod only if its template has no `retryStrategy` (`executeTemplate` in
-workflow/controller/operator.go). This template needs one to override inherited retries.
+The deadline does not apply to a pod that cannot be scheduled, so `reap` reports such a pod instead. Argo's `timeout`
+and `pendingTimeout` would not help. They apply to a pending pod only if its template has no `retryStrategy`
+(`executeTemplate` in workflow/controller/operator.go), and this template needs a `retryStrategy` to override the
+controller's default.
 """
 
 HAS_FAILED = "workflow.status == 'Failed' || workflow.status == 'Error'"
@@ -53,14 +54,14 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
     Args:
         container: :func:`workflows.pack.container`. It is a parameter because that module imports this one.
     """
-    # Drop an existing notify container. Hera adds one automatically if it is built inside the template's `with` block.
+    # Remove any existing `notify` template, which Hera adds automatically if it is built inside the `with` block.
     templates = [template for template in spec.templates or [] if template.name != NOTIFY]
     if name == TEST_TEMPLATE or not templates:
         return
     forms = {template.name for template in templates if template.suspend and template.outputs}
     for template in templates:
         for group in template.steps or []:
-            # Skip approval steps that have a `when` condition, because the run may succeed without waiting for them.
+            # Send no notification for an approval step with a `when` condition, because the run may skip that step.
             if any(step.template in forms and not step.when for step in group.root):
                 group.root.append(_step())
     handler = next((template for template in templates if template.name == spec.on_exit), None)

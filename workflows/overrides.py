@@ -79,11 +79,12 @@ def _complete(strategy: RetryStrategy | None) -> RetryStrategy:
 
 
 def _protect_exit_handler(handler: Template) -> None:
-    """Let the exit handler succeed even if a failure-only step fails, so that an inherited retry does not repeat it.
+    """Make the exit handler ignore failures of its `AFTER_FAILURE` steps, so that an inherited retry never repeats it.
 
-    The handler must not have a retryStrategy, even with a limit of 0. Argo identifies exit handler steps by a parent
-    whose name ends in ``.onExit``, but a retry attempt is named ``.onExit(0)`` (`IsPartOfExitHandler`). Argo would then
-    mark the steps as failed after a Stop, and would not start them after a deadline.
+    Retries cannot be disabled with a `retryStrategy` on the handler, even one with a limit of 0. Argo recognizes an
+    exit handler's steps by a parent node whose name ends in ``.onExit`` (`IsPartOfExitHandler`). With a
+    `retryStrategy`, the parent is named ``.onExit(0)``, so Argo treats them as ordinary steps. It marks them as failed
+    after a Stop, and does not start them after a deadline.
     """
     for group in handler.steps or []:
         for step in group.root:

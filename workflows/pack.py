@@ -253,9 +253,9 @@ def workflow_parameters(commands: Iterable[StepCommand]) -> list[ParameterModel]
 
 
 def titled(title: str, parameters: Iterable[str]) -> WorkflowMetadata | None:
-    """Return metadata that titles each run with `title`, its cluster and its fault.
+    """Return metadata that gives each run a title made of `title` and the run's `cluster` and `fault` parameters.
 
-    Return None if the template's `parameters` include neither a cluster nor a fault.
+    Return None if the template has neither parameter.
     """
     shown = [f"{{{{workflow.parameters.{each}}}}}" for each in ("cluster", "fault") if each in set(parameters)]
     return WorkflowMetadata(annotations={TITLE: f"{title}: {', '.join(shown)}"}) if shown else None

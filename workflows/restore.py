@@ -37,7 +37,7 @@ CLONE = CREATE + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physic
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. With `create`, it first deploys a cluster with the backup's version and settings."""
+    """Return the template. If `create` is set, a run first deploys a cluster with the backup's version and settings."""
     with runbook(
         "restore",
         title="Restore a backup",

@@ -10,7 +10,7 @@ from steps.schedule_binlogs.idle import IDLE_LABEL, SCHEDULE
 from workflows.pack import LINE, TITLE
 
 # In Argo Workflows 4.1, `cronworkflow.labels` has a single key, `json`, which holds the labels as bytes.
-# See `expressionEnv` in workflow/cron/operator.go and `removeConflicts` in util/expand.
+# For how Argo builds `cronworkflow.labels`, see `expressionEnv` (workflow/cron) and `removeConflicts` (util/expand).
 _LABELS = "fromJSON(sprig.toString(cronworkflow.labels.json))"
 UNLESS_IDLE = (
     f"{{{{= {_LABELS}['{IDLE_LABEL}'] != 'true' || cronworkflow.lastScheduledTime == nil "
@@ -21,8 +21,9 @@ UNLESS_IDLE = (
 def build() -> CronWorkflow:
     """Return the CronWorkflow. It runs every minute, or every 30 minutes while it is labelled as idle.
 
-    It must not have `startingDeadlineSeconds`. Argo would treat each skipped minute as a missed run, and would then not
-    register the schedule after a restart (`processNextCronItem` in workflow/cron/controller.go).
+    Do not set `startingDeadlineSeconds`. With it, Argo would treat the minutes skipped while idle as missed runs, and
+    would fail to register the schedule after a controller restart (`processNextCronItem` in
+    workflow/cron/controller.go).
     """
     return CronWorkflow(
         name=SCHEDULE,

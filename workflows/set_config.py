@@ -24,8 +24,8 @@ In a cluster of one or two servers, a restart needs `allow-outage`.
 def build() -> WorkflowTemplate:
     """Return the template. Its exit handler rolls back an interrupted change.
 
-    The template has its own service account. It must edit the cluster's ConfigMap, and a Role cannot limit that
-    permission to ConfigMap names that match a pattern.
+    The template must edit the cluster's ConfigMap. A Role cannot match names by pattern, so that permission covers
+    every ConfigMap in the namespace. The template therefore has its own service account.
     """
     with runbook(
         "set-config",

@@ -26,10 +26,10 @@ MUTEX = "cluster-{{workflow.parameters.cluster}}"
 
 
 def build() -> WorkflowTemplate:
-    """Return the template.
+    """Return the template. A run holds the cluster's mutex only while it switches the mode.
 
-    It holds the cluster's mutex only during the switch. While the cluster is in multi-primary mode, other runs
-    therefore fail immediately instead of waiting for the mutex.
+    Runs that are submitted later, while the cluster is in multi-primary mode, therefore fail immediately instead of
+    waiting for the mutex.
     """
     with runbook(
         "set-topology",

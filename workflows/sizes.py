@@ -27,15 +27,15 @@ ATTEMPT_BYTES = 1200
 MEASURING = _size("250m", "192Mi", "2Gi")
 """Resources for a step that measures outages.
 
-If the step is starved of CPU, its own pauses look like server downtime. It keeps a record of every attempted write in
-memory, about a million per hour with the default clients.
+The step needs enough CPU, because its own pauses would be measured as server downtime. It also keeps every attempted
+write in memory, which is about a million records per hour with the default clients.
 """
 
 READING = _size("50m", "128Mi", "2Gi")
 """Resources for a step that reads input of unbounded size, such as a drill's measurement or a list of all runs."""
 
 RUN_KIB = 380
-"""Memory that the `reap` step needs for each Workflow that it reads, raw and parsed (measured with a drill's run)."""
+"""Memory that the `reap` step needs to hold one Workflow as both JSON and parsed objects, measured for a drill."""
 
 MOVING = _size("250m", "320Mi", "2Gi")
 """Resources for a step that copies data.

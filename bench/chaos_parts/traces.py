@@ -103,7 +103,7 @@ class Traces:
 
 
 def dump(platform: Platform, folder: Path, workflow: str, story: dict[str, Any]) -> Path:
-    """Save all objects except Secrets, the process list, and the drill and platform logs for diagnosis."""
+    """Save the process list, the drill and platform logs, and all objects except Secrets, for diagnosis."""
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "round.json").write_text(json.dumps(story, indent=2))
     try:

@@ -62,9 +62,10 @@ class _Progress:
 @option("--alerts", required=True, help=f"Firing alerts as `{FORMAT}`, separated by semicolons.")
 @option("--omitted", type=int, default=0, help="Number of firing alerts that were left out because of a size limit.")
 def dispatch_alerts(namespace: str, workflow: str, alerts: str, omitted: int = 0) -> DispatchAlertsOutputs:
-    """Start one incident report, or the runbook in the ConfigMap tiphys-alerts, per cluster with new firing alerts.
+    """Start one run for each cluster that has new firing alerts.
 
-    If an alert's mapping is invalid, the step starts the report and then fails.
+    The run is an incident report, unless the ConfigMap tiphys-alerts maps the alert to another runbook. If that mapping
+    is invalid, the step starts an incident report and then fails.
     """
     kube, progress = client.connect(namespace), _Progress()
     if omitted:
@@ -87,7 +88,7 @@ def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> b
     alerts, runs = list[Alert](), list[Object]()
     for run in kube.all("workflows", f"{TEMPLATE_LABEL}={NAME}"):
         if name_of(run) != workflow and has_not_started(run) and not run["metadata"].get("deletionTimestamp"):
-            # Skip a run with malformed alerts, so that it starts later and reports the error itself.
+            # If a waiting run has malformed alerts, leave it queued, so that it reports the error when it starts.
             with suppress(BadParameters):
                 alerts += parse_alerts(arguments_of(run).get("alerts", "?"))
                 runs.append(run)

@@ -27,7 +27,7 @@ CHANGES = {
     "evicted": "Pod {pod} was evicted",
     "node-lost": "Kubernetes lost contact with the node of pod {pod}",
 }
-"""The pod changes that sensors/failure.lua detects, each with the opening words of the incident report's `reason`."""
+"""Maps each pod change that sensors/failure.lua detects to the text that begins the incident report's `reason`."""
 
 TOGETHER = timedelta(seconds=60)
 """Time after the start of an incident report during which further server failures belong to the same incident."""
@@ -58,7 +58,10 @@ class Failure:
     ready_since: datetime | None
 
     def is_separate_from(self, incident: Incident) -> bool:
-        """Return whether this is a new incident. Servers that fail together or in a crash loop are one incident."""
+        """Return whether this failure starts a new incident.
+
+        Servers that fail at about the same time belong to one incident, as do the repeated failures of a crash loop.
+        """
         if self.at <= incident.started + TOGETHER or self.at <= incident.latest:
             return False
         had_recovered = self.ready_since is not None and self.at - self.ready_since >= STABLE

@@ -1,8 +1,9 @@
 """Starts at most one run per incident, even if several steps report the incident at the same time.
 
-The ConfigMap tiphys-incidents records the latest run for each cluster and action, so the record outlives the run. A
-run's name is derived from the name of its predecessor. Concurrent steps therefore try to create the same Workflow, and
-the API server accepts only one. A step that is killed before it records its run finds that run when it is retried.
+The ConfigMap tiphys-incidents records the latest run for each cluster and action, even after that run is deleted. The
+name of the next run is derived from the recorded name. Concurrent steps therefore try to create the same Workflow, and
+the API server accepts only one. If a step is killed after creating a run but before recording it, the retried step
+derives the same name and finds the run.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ MAX_RECORDS = 2000
 QUIET = timedelta(minutes=30)
 """Default time after an incident during which new events count as the same incident.
 
-It allows for the usual alerts about pods, which do not fire until 15 minutes after a failure.
+It is long enough to cover the standard pod alerts, which do not fire until 15 minutes after a failure.
 """
 
 _NEVER = datetime(1970, 1, 1, tzinfo=UTC)

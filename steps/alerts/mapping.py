@@ -37,7 +37,7 @@ class AlertSettings:
     Attributes:
         actions: The action for each alert name.
         quiet: Time after a run during which new alerts count as the same incident.
-        problems: Error messages by alert name. Messages that concern all alerts have the key None.
+        problems: Error messages by alert name. Errors that affect all alerts have the key None.
     """
 
     actions: dict[str, Action] = field(default_factory=dict)
@@ -102,7 +102,7 @@ def _action(entry: Any, rules: Rules) -> Action:
     if runbook == REPORT:
         raise ValueError(f"{REPORT} is the default and takes no parameters from a mapping; remove the entry")
     if not rules:
-        raise ValueError(f"it cannot be validated without ConfigMap {RULES}; apply the Tiphys manifests again")
+        raise ValueError(f"the entry cannot be validated without ConfigMap {RULES}; apply the Tiphys manifests again")
     if runbook not in rules:
         raise ValueError(f"an alert cannot start {runbook!r:.60}; expected one of {', '.join(sorted(rules))}")
     report = spelling.normalize("boolean", str(entry.get("report", "false")))
@@ -116,7 +116,7 @@ def _action(entry: Any, rules: Rules) -> Action:
 def _parameters(runbook: str, values: dict[str, str], rules: Mapping[str, Parameter]) -> tuple[tuple[str, str], ...]:
     allowed = {name: parameter for name, parameter in rules.items() if name != "cluster"}
     if "cluster" in values:
-        raise ValueError("it cannot set cluster, which comes from the alert's labels")
+        raise ValueError("a mapping cannot set cluster, because the cluster is taken from the alert's labels")
     normalized = {}
     for name, typed in sorted(values.items()):
         if name not in allowed:

@@ -1,7 +1,8 @@
 """Detects failovers that no EventSource reported, as part of the hourly health check.
 
-Each check records the primary in an annotation of the InnoDBCluster. A run that locks the cluster removes the
-annotation, so a planned change is not reported, even if that run has since been deleted.
+Each check compares the primary with the one that the previous check stored in an annotation on the InnoDBCluster. Any
+run that locks the cluster removes the annotation. A primary change made by such a run is therefore never reported as a
+failover, even if the run has since been deleted.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ def _report_change(kube: Kube, cluster: Object, primary: str) -> str:
         previous, at, uid, report = str(seen["pod"]), parse_time(seen["at"]), seen["uid"], seen["report"]
     except (KeyError, TypeError, ValueError):
         return ""
-    # Ignore an annotation with another cluster's UID. It was copied from that cluster.
+    # Ignore the annotation if its UID is not this cluster's, which means that it was copied from another cluster.
     if previous == primary or at is None or uid != cluster["metadata"]["uid"]:
         return ""
     name, now = cluster["metadata"]["name"], datetime.now(UTC)

@@ -21,8 +21,8 @@ RESTARTING_STEPS = frozenset(
 )
 """Names of the steps that stop servers.
 
-The cluster lock does not always show that such a step ran. Some of these steps take no lock, and the rest may have
-released the lock by the time an event is handled.
+These steps are recognized by name, because checking the cluster lock is not enough. Some of them take no lock, and the
+others may have released it by the time an event is handled.
 """
 
 ELECTING_STEPS = RESTARTING_STEPS | {"switch-primary", "set-topology", "topology-undo"}

@@ -49,9 +49,9 @@ def parse_alerts(text: str) -> list[Alert]:
 
 
 def parse_time(text: str) -> datetime | None:
-    """Parse an RFC 3339 time and convert it to UTC. Return None if the text is not a time after 1970.
+    """Parse an RFC 3339 time and convert it to UTC. Return None if it is invalid or not after 1970.
 
-    This rejects an unset time, which Go writes as a date in year 1.
+    The year check rejects unset times, which Go programs such as Alertmanager write as a date in year 1.
     """
     try:
         time = datetime.fromisoformat(text)

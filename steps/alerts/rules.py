@@ -1,6 +1,7 @@
-"""The runbooks, parameters and values that an alert may be mapped to. Webhook callers have the same limits.
+"""The runbooks, parameters and values that an alert may be mapped to.
 
-Steps cannot import eventsources/triggerable.py, so `tiphys render` writes its rules to a ConfigMap.
+These are the rules that eventsources/triggerable.py defines for webhook callers. Steps cannot import that module, so
+they read the rules from a ConfigMap that `tiphys render` generates.
 """
 
 from __future__ import annotations

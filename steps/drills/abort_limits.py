@@ -56,7 +56,7 @@ class AbortLimits:
         quorum_seconds: Maximum time without quorum.
         primary_seconds: Maximum time without a primary.
         writes_seconds: Maximum time without an acknowledged write.
-        outage: Whether the fault is an outage. If so, only `writes_seconds` can abort the drill.
+        outage: Whether the fault is meant to remove quorum. If so, only `writes_seconds` can abort the drill.
         no_quorum_since: Time at which quorum was lost. None while the group has quorum.
         no_primary_since: Time at which the primary was lost. None while the group has a primary.
         last_write_at: Time of the last acknowledged write. None before the fault.

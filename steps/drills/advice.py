@@ -18,8 +18,8 @@ with 5.
 POLL_SECONDS = 15.0
 """Interval at which XCom checks whether to expel suspected members. This is not configurable.
 
-The first check runs as soon as a member is suspected. This explains why the measured expulsions took either about 1 s
-or about 16 s (see `MIN_EXPEL_SECONDS`).
+The first check runs as soon as a member is suspected, and the second runs one interval later. Measured expulsions
+therefore took either about 1 s or about 16 s (see `MIN_EXPEL_SECONDS`).
 """
 ROUTER_TTL_SECONDS = 0.5
 SWITCHOVER_SECONDS = 0.6

@@ -79,7 +79,7 @@ class Injection:
         """Stop the fault and verify that it has ended. Do nothing if no fault was injected.
 
         Args:
-            undo: Roll back the fault's changes immediately. After a completed drill, the exit handler does this.
+            undo: Whether to also roll back the fault's changes now. If false, the exit handler rolls them back later.
         """
         measurement, fault = self._measurement, self._fault
         if self._thread is None:

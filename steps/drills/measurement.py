@@ -264,11 +264,11 @@ def save_outputs(measurement: Measurement) -> MeasureOutputs:
 
 
 def keep(path: Path) -> None:
-    """Upload the measurement of an aborted drill directly to the bucket, for the late report.
+    """Upload the measurement of an aborted drill directly to the bucket, where `drill-late-report` reads it.
 
-    Argo stops its executor at the same time as the step. The executor saves only the outputs that exist at that point,
-    while the step is still ending its fault (`signalContainers` in workflow/controller/pod/queue.go; observed with
-    4.1.2).
+    Argo would not save the file as an output artifact. It signals its executor and the step at the same time, so the
+    executor collects the outputs while the step is still ending the fault and has not written the file yet
+    (`signalContainers` in workflow/controller/pod/queue.go; observed with 4.1.2).
     """
     from steps.s3.bucket import Bucket
 

@@ -33,7 +33,7 @@ max_write_downtime = option(
     "--max-write-downtime-seconds",
     type=click.FloatRange(0, 3600),
     default=30,
-    help="Write downtime budget. The drill fails if no write is acknowledged for more than this many seconds.",
+    help="Write downtime budget. The drill fails if writes stop for longer than this many seconds.",
 )
 max_lost_writes = option(
     "--max-lost-writes",

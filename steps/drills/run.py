@@ -57,7 +57,7 @@ APPLICATION_SECONDS = 30.0
 
 @dataclass
 class _Live:
-    """The group snapshots computed so far, and the number of samples that they include."""
+    """The group snapshots computed so far, and the number of member samples already processed."""
 
     snapshots: list[GroupSnapshot]
     sample_count: int = 0
@@ -67,7 +67,7 @@ class Drill:
     """Runs one drill, from acquiring the cluster lock to returning the measurement. Not reusable.
 
     Args:
-        facts: Inputs of the safety checks, which are repeated here.
+        facts: Inputs of the safety checks. The drill repeats the checks before it starts.
         app_endpoint: Application to monitor, if any.
         stop_reason: Polled throughout the drill. A non-empty result aborts it.
         by_hand: Whether the drill runs outside a workflow, in which case its lock has an expiry time.

@@ -104,7 +104,10 @@ def degraded_periods(
 
 
 def _slow_sequences(windows: Mapping[int, Sequence[tuple[float, float]]], limit: float) -> list[list[int]]:
-    """Group the indexes of slow windows into sequences, bridging a single fast window but not an empty one."""
+    """Group the indexes of slow time windows into sequences.
+
+    A single fast window does not end a sequence, but a window without any acknowledged write does.
+    """
     sequences: list[list[int]] = []
     for key in sorted(windows):
         if statistics.median(latency for _, latency in windows[key]) <= limit:

@@ -42,7 +42,10 @@ def primary_of(topology: Topology) -> Member:
 
 
 def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Target:
-    """Return the fault's target, which is usually the primary. Its times are placeholders that `as_last_seen` sets."""
+    """Return the fault's target, which is usually the primary.
+
+    The target's timestamps are placeholders until `as_last_seen` fills them in from the samples.
+    """
     primary = primary_of(topology)
     member = fault.target_member(topology) or primary
     pod = context.kube.get("pods", member.pod)
@@ -64,7 +67,7 @@ def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Ta
 
 
 def as_last_seen(target: Target, sampler: GroupSampler) -> Target:
-    """Update a target from the latest samples, which become the baseline for proving that the fault took effect."""
+    """Return the target with its latest sampled state. Later samples are compared with it to detect the fault."""
     initial_pod = sampler.pods.current[target.pod]
     start_times = [s.server_started for s in sampler.samples if s.pod == target.pod and s.server_started]
     router = target.router and sampler.pods.routers.get(target.router.pod)

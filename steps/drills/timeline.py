@@ -138,7 +138,7 @@ def timeline(
         attempts, quorum_proof.at if quorum_proof else injected, target, elected_primary.id if elected_primary else ""
     )
     # Use the earliest evidence of the election, which may come from the clients rather than the samples.
-    # After an outage, a new connection is not evidence, because the Router may route to a primary without quorum.
+    # After quorum loss, a new connection does not prove an election. The Router may still use the old primary.
     proven = [time for time in (elected_at, None if target.outage else routed_at, first_write) if time is not None]
     elected_at = min(proven) if elected_at is not None else None
     if target.outage and routed_at is not None and (elected_at is None or routed_at < elected_at):
@@ -155,7 +155,7 @@ def timeline(
     if snapshots and all(snapshot.topology.online == snapshot.topology.expected for snapshot in snapshots):
         redundant_at, redundancy_note = None, NEVER_LOST
     router_sample = router_recovered(target, evidence)
-    # If a consequence of the fault was observed before the fault itself, use the earlier time.
+    # The fault took effect no later than its first observed consequence, such as an expulsion or an election.
     causes = [time for time in (proof.at if proof else None, unreachable_at, left_at, elected_at) if time is not None]
     landed = min(causes) if proof else None
     left_title = "Expelled from the group" if unreachable_at is not None else "Left the group"
@@ -242,8 +242,8 @@ def _client_event_times(
                 continue
             if attempt.connected is not None and attempt.connected > injected:
                 routed.append(attempt.connected)
-            # In an outage, count only the writes that started after the fault.
-            # Forcing quorum releases the writes that were blocked, but the group may reject new ones for much longer.
+            # If the fault removed quorum, count only the writes that started after the fault.
+            # Blocked writes complete as soon as quorum is forced, but new writes may be rejected for much longer.
             if attempt.served and (attempt.start > injected or not target.outage):
                 written.append(attempt.end)
     return min(routed, default=None), min(written, default=None)

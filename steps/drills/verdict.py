@@ -1,11 +1,13 @@
 """Determines a drill's verdict and its reasons from the measurement and the verification.
 
-- FAIL: write downtime exceeded the budget, or redundancy was not restored in time. Diverged members, or more lost
-  writes than the budget allows, also cause FAIL and take precedence over every other verdict.
-- ABORTED: the drill was stopped early.
-- INVALID: the drill is inconclusive. There is no proof that the fault took effect, a gap in the measurement could have
-  changed the result, or there is no proof that the fault ended. The last case takes precedence over ABORTED.
-- PASS: none of the above.
+The first rule that matches decides the verdict:
+
+1. FAIL if the members have diverged, or more writes were lost than the budget allows.
+2. INVALID (inconclusive) if there is no proof that the fault ended.
+3. ABORTED if the drill was stopped early.
+4. INVALID if there is no proof that the fault took effect, or a gap in the measurement could have changed the result.
+5. FAIL if write downtime exceeded the budget, redundancy was not restored in time, or a member could not be checked.
+6. PASS otherwise.
 """
 
 from __future__ import annotations
@@ -129,7 +131,7 @@ def _gaps(measurement: Measurement, writes: Downtime, verification: Verification
     if verification is None:
         reasons.append("The writes were not verified.")
     # A stall of the measuring process can make an outage look longer than it was, but never shorter.
-    # Report a stall only if subtracting it would bring the downtime within the budget.
+    # Report stalls only if the downtime would be within the budget without the stalled time.
     if writes.worst is not None and writes.longest > budget:
         stalled = sum(stall.overlap(writes.worst.start, writes.worst.end) for stall in measurement.stalls)
         if writes.longest - stalled <= budget:
@@ -175,7 +177,7 @@ def _sentence(outcome: Outcome, measurement: Measurement, writes: Downtime, lost
     else:
         loss_text = f"{count(lost, 'acknowledged write')} {'was' if lost < 2 else 'were'} lost"
     downtime_text = stopped(writes)
-    # Join the clauses with a semicolon if the outage is ongoing, because that text already contains "and".
+    # The text for an ongoing outage already contains "and", so join it to the next clause with a semicolon.
     summary = f"{downtime_text}; {loss_text}" if writes.open or lost is None else f"{downtime_text} and {loss_text}"
     match outcome:
         case Outcome.INVALID if measurement.still_acting:

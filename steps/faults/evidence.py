@@ -132,8 +132,8 @@ def left_group_at(target: Target, evidence: Evidence) -> float | None:
 def quorum_loss(target: Target, evidence: Evidence) -> Proof | None:
     """Return proof that the group lost quorum, or None.
 
-    Every surviving member must report the loss, because a single view may be outdated. If no member survived, that is
-    proof in itself.
+    Every surviving member must report the loss, because a single member's view may be outdated. If no member survived,
+    quorum is lost and no report is needed.
     """
     killed_pods = {member.pod for member in target.all_targets}
     for snapshot in evidence.snapshots:

@@ -1,9 +1,9 @@
 """The `freeze` fault, which suspends the primary's mysqld with SIGSTOP and later resumes it with SIGCONT.
 
-The kernel ignores a SIGSTOP sent to PID 1 from inside its container. This fault therefore requires that mysqld is not
-PID 1, which is the case on the local platform and in pods that share a process namespace. The liveness probe of
-Oracle's operator (9.1.0-2.2.2, cluster_objects.py) restarts an unresponsive server after 150 s, which exceeds the
-maximum duration of this fault.
+The kernel ignores a SIGSTOP sent to PID 1 from inside its container. This fault therefore works only if mysqld has
+another PID, as it does on the local platform and in pods that share a process namespace. The liveness probe of Oracle's
+operator (9.1.0-2.2.2, cluster_objects.py) restarts an unresponsive server after 150 s, which exceeds the maximum
+duration of this fault.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ class Freeze(Fault):
         unresponsive_at = unresponsive_since(target, evidence)
         if not evidence.injector_evidence or unresponsive_at is None:
             return None
-        # The fault starts at the earlier time, because the sampler may time out a second after mysqld was suspended.
+        # The freeze starts at the earlier of the two times, because the sampler may notice it a second late.
         first, last = sorted((unresponsive_at, evidence.injector_evidence_at))
         return Proof(first, last, f"{evidence.injector_evidence} and no longer responds")
 

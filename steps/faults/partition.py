@@ -44,7 +44,7 @@ CONNECT_TIMEOUT = 1.0
 ENFORCEMENT_TIMEOUT = 10.0
 """Timeout for the network plugin to enforce a policy."""
 RECONNECT_TIMEOUT = 5.0
-"""Timeout for the network plugin to lift a policy. After it, the drill reports that the fault may still be active."""
+"""Time to wait for traffic to resume after the policy is deleted, before warning that the fault may still be active."""
 
 
 class Partition(Fault):

@@ -8,7 +8,7 @@ from steps.faults.fault import Fault, FaultContext
 from steps.faults.samples import ROUTER_CONTAINER, PodSample, pod_sample
 from steps.mysql.topology import Topology
 
-# On the local platform, TIPHYS_MAIN_PID identifies the Router, because /proc lists other containers' processes too.
+# On the local platform, the script uses TIPHYS_MAIN_PID, because /proc there also lists other containers' Routers.
 # On Kubernetes, the script finds the Router by name, because it may be PID 1 or a child of an entrypoint script.
 _SCRIPT = """pid=$TIPHYS_MAIN_PID
 if [ -z "$pid" ]; then
@@ -48,7 +48,11 @@ class RouterKill(Fault):
         )
 
     def inject(self, context: FaultContext, target: Target) -> str | None:
-        """Kill the Router from inside its container. SIGABRT works on PID 1 because the Router has a handler for it."""
+        """Kill the Router from inside its container.
+
+        If the Router is PID 1, the kernel ignores SIGKILL, so the script sends SIGABRT, for which the Router has a
+        handler.
+        """
         assert target.router is not None
         completed = context.kube.execute(target.router.pod, ROUTER_CONTAINER, ["sh", "-c", _SCRIPT], timeout=10.0)
         if completed.exit_code:

@@ -1,6 +1,7 @@
 """The drill history, stored in the bucket as one small immutable object per drill.
 
-Keys have the form ``history/NAMESPACE/CLUSTER/FAULT/TIME-RUN.json``, so a fault's folder lists in chronological order.
+Keys have the form ``history/NAMESPACE/CLUSTER/FAULT/TIME-RUN.json``, so listing a fault's prefix returns its records in
+chronological order.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ class Record:
         return self.numbers.get("write_downtime_seconds")
 
     def same_cluster(self, uid: str) -> bool:
-        """Return whether this record may be from the cluster with `uid` and not an older one of the same name."""
+        """Return False if the record is from another cluster with the same name. An unknown UID counts as a match."""
         return not uid or self.cluster_uid in ("", uid)
 
     @property
@@ -197,9 +198,11 @@ class Comparison:
 def compare(downtime: float | None, before: Sequence[Record], percent: float, floor: float) -> Comparison:
     """Compare a run's write downtime with the most recent earlier runs.
 
-    The run is a regression if it exceeds the median by `percent` and by `floor` seconds. It must also exceed the worst
-    earlier run, because an occasional slow run is normal. Immediately preceding regressions are excluded from the worst
-    value, so a persistent regression is reported until the median catches up.
+    The run is a regression if its downtime exceeds their median both by `percent` percent and by `floor` seconds. The
+    downtime must also exceed that of the worst earlier run, because an occasional slow run is normal.
+
+    If the runs just before this one were regressions too, they are ignored when choosing the worst run. A lasting
+    slowdown is therefore reported on every run until it has raised the median.
 
     Args:
         downtime: Write downtime in seconds, or None if it was not measured.

@@ -22,7 +22,7 @@ DRILLS = Drills(
     "a list of drills, NAME[:parameter=value[;parameter=value]]", "A-Za-z0-9,:;=. -", 1000, first="a-z", form="drills"
 )
 NAMES_ONLY = Text("names of faults, without parameters", "a-z, -", 400, first="a-z", last="a-z", form="drills")
-"""The list of drills as a webhook may pass it: without drill parameters, which could bypass the webhook's limits."""
+"""A list of drills from a webhook. Per-drill parameters are rejected, because they could bypass webhook limits."""
 
 drills = option(
     "--drills",

@@ -180,10 +180,10 @@ def comparison_key(fault: str, parameters: Mapping[str, str]) -> dict[str, str]:
 
 
 def are_comparable(fault: str, parameters: Mapping[str, str], other_parameters: Mapping[str, str]) -> bool:
-    """Return whether two runs of a fault had comparable parameters, even if different releases ran them.
+    """Return whether two runs of a fault had comparable parameters, even if different Tiphys releases ran them.
 
-    A parameter that a run lacks because a later release added it takes its default value. Parameters that have since
-    been removed are ignored.
+    If an older run lacks a parameter that was added later, the parameter's default is assumed. Parameters that no
+    longer exist are ignored.
     """
     defaults = comparison_key(fault, {})
     return all(parameters.get(name, value) == other_parameters.get(name, value) for name, value in defaults.items())

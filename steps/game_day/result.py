@@ -84,7 +84,7 @@ class Trend:
         label: The fault name and the parameters that the entry set.
         records: All runs with the same parameters, oldest first, including those of this game day.
         own: Names of this game day's runs.
-        comparison: Comparison of this game day's last such run with earlier runs.
+        comparison: Comparison of the last run in `own` with earlier runs.
     """
 
     label: str

@@ -194,7 +194,7 @@ class GameDay:
             self._save()
         self._follow(number, child)
         ended_workflow = self._kube.find("workflows", child.run)
-        # Set no owner reference if the game day is being deleted, or the drill's Workflow would be deleted with it.
+        # If the game day is being deleted, do not make it the owner, because Kubernetes would delete the drill too.
         if ended_workflow and (parent := self._parent()) and not parent["metadata"].get("deletionTimestamp"):
             drill_runs.set_owner(self._kube, parent, ended_workflow)
         self._save()
@@ -228,7 +228,7 @@ class GameDay:
                 log("drill-running", number=number, run=child.run, at=activity, seconds=round(elapsed))
                 logged_activity, logged_at = activity, elapsed
             if stop_by is None and (reason := self._stop_child(elapsed)):
-                # Any reason other than the drill's own timeout also ends the game day.
+                # The game day continues after a drill times out, but ends if a drill is stopped for another reason.
                 if elapsed <= self._rules.drill_limit_seconds:
                     self.state.stopped = self.state.stopped or reason
                 child.message = reason
@@ -260,7 +260,7 @@ class GameDay:
         try:
             self._kube.patch("workflows", name, resume_patch(child, {"approve": "YES"}))
         except Conflict:
-            # The controller updated the run after it was read. The next poll retries if the run is still waiting.
+            # The run changed after it was read. If it still needs approval, the next poll tries again.
             return False
         log("drill-approved", run=name, by=f"the approval of {self.state.game_day}")
         return True

@@ -97,7 +97,7 @@ def _budget(report: Mapping[str, Any], numbers: Mapping[str, Any], inconclusive:
     reason = f"writes stopped for {seconds(longest)}, the budget is {seconds(budget)}"
     if longest <= budget:
         return Line(title, BUDGET, BUDGET, reason)
-    # Points decrease linearly from the maximum at the budget to zero at twice the budget.
+    # The points fall linearly as downtime exceeds the budget, and reach zero at twice the budget.
     share = max(0.0, 2 - longest / budget) if budget else 0.0
     return Line(title, min(int(BUDGET * share), BUDGET - 1), BUDGET, reason)
 

@@ -40,7 +40,7 @@ def check_steady_state(kube: Kube, cluster: str) -> ClusterStatus:
         lacking.append(f"the group is not fully ONLINE: {facts.topology.summary()}")
     if facts.routers_ready < max(facts.routers_wanted, 1):
         lacking.append(f"{facts.routers_ready} of {facts.routers_wanted} Routers are ready")
-    # An unregistered primary is reported as a critical finding, so do not also list it as a pending operation.
+    # If the operator has not registered the primary, omit its pending work, because a critical finding covers it.
     if not facts.pending.primary_unregistered:
         lacking += facts.pending.reasons()
     lacking += [f"{finding.check}: {finding.seen}" for finding in judge_facts(facts) if finding.severity == CRITICAL]

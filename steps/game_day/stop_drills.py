@@ -67,7 +67,9 @@ def stopping(workflow: Object) -> bool:
 
 
 def orphans(workflows: Sequence[Object]) -> list[str]:
-    """Return the names of running drills whose game day has finished or was deleted, unless they are already stopping.
+    """Return the names of orphaned drills, which are still running although their game day has finished or was deleted.
+
+    Drills that are already stopping are omitted.
 
     Args:
         workflows: All Workflows in the namespace, from a single listing.

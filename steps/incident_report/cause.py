@@ -18,7 +18,8 @@ from steps.mysql.source_spec import lookup
 EPISODE_SECONDS = 120
 """Maximum time between two consecutive signs of failure in the same incident.
 
-A sign also starts a new incident if the previously affected server has rejoined the group in the meantime.
+Even within this time, a failure starts a new incident if the servers that failed earlier have already rejoined the
+group.
 """
 MOST_PROOF = 8
 
@@ -40,10 +41,10 @@ class Cause:
         at: Time of the failure, or None if it is unknown or nothing failed.
         proof: Observations that support this cause. They quote logs and Events, so they must not be sent to chat.
         detail: A short addition to the summary, such as "signal 11". It is safe to send to chat.
-        former_primary: The pod in `pods` that was the primary, or empty if none is known to have been.
+        former_primary: The primary at the time of the failure, if it is known and is one of `pods`. Otherwise empty.
         effect: If `kind` is `own-run`, the disruption that the Tiphys run caused. `detail` is then the run's name.
         is_over: Whether all members are ONLINE and the condition no longer holds.
-        earlier: Other incidents, the newest first. They may precede the period of the report.
+        earlier: Other incidents, newest first. They may be older than the period that the report covers.
         also: The failures of other pods during the same incident.
     """
 
@@ -75,10 +76,10 @@ class _History:
                     self._online.append((name_of(pod), at))
 
     def has_ended(self, sign: Sign, by: datetime | None = None) -> bool:
-        """Return whether the server affected by `sign` had rejoined the group by the time `by`.
+        """Return whether the server affected by the failure `sign` had rejoined the group by the time `by`.
 
-        If `by` is None, a rejoin at any later time is accepted. If the failure affected the whole group, a rejoin of
-        any server is accepted.
+        If `by` is None, return whether the server has rejoined at all. If the failure affected the whole group, it is
+        enough that any one server has rejoined.
         """
         if sign.kind is Kind.PRIMARY_SWITCHED:
             return by is None or not within(by, sign.at, 0, 1)
@@ -91,7 +92,7 @@ class _History:
         return not sign.lasting and any(by is None or (at - by).total_seconds() < 1 for at in rejoined)
 
     def primary_at(self, at: datetime) -> str:
-        """Return the pod that was the primary just before a time, or an empty string if no log says so."""
+        """Return the pod that was the primary just before `at`, or an empty string if the logs do not show it."""
         primary = ""
         for line in self._lines:
             if line.at >= at:
@@ -161,11 +162,11 @@ def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
     if episode[0].kind in _EFFECTS:
         origins = [sign for sign in origins if sign.kind not in _REACTIONS or within(sign.at, episode[0].at, 0, 10)]
     # Prefer failures that were not caused by a Tiphys run.
-    # A clean shutdown alone is not treated as such a failure, because planned restarts also shut the server down.
+    # Clean shutdowns alone are not evidence of an unplanned failure, because planned restarts cause them too.
     unplanned = [sign for sign in origins if not own_runs.responsible(evidence, sign)]
     if any(sign.kind is not Kind.SHUT_DOWN for sign in unplanned):
         origins = unplanned
-    # Choose among the failures of the first 10 seconds. Always include a lost node, which Kubernetes detects late.
+    # The candidates are the failures of the first 10 seconds and any node loss, which Kubernetes detects late.
     early = [sign for sign in origins if within(sign.at, origins[0].at, 0, 10) or sign.kind is Kind.NODE_LOST]
     # Prefer an unexplained server exit to the expulsion that followed it.
     exits = [sign for sign in episode if sign.kind is Kind.UNKNOWN and sign.detail != log_signs.LEFT]
@@ -185,7 +186,7 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
         proof.setdefault(line.partition(": ")[2] if " log of " in line[:16] else line, line)
     primary = history.primary_at(episode[0].at)
     if primary.endswith(":3306") and kind in (Kind.POD_DELETED, Kind.EVICTED) and len(pods) == 1:
-        # The logs identify the primary by an IP address that no pod has now, so assume it was the deleted pod.
+        # No current pod has the primary's logged IP address, so assume that the deleted pod was the primary.
         primary = pods[0]
     others = {s.pod: s.kind for s in reversed(episode) if s.kind not in _EFFECTS and s.pod not in (*pods, "")}
     cause = Cause(

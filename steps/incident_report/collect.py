@@ -61,7 +61,7 @@ class Collector:
             remedy="If the operator runs in another namespace, set `operator-namespace`.",
         )
         servers = reading_servers.result() or []
-        # Logs come first, because they disappear with their pod.
+        # Start reading the logs first, because they are lost if their pod is deleted.
         reading_logs = self._start_logs(gatherer, servers)
         resource, routers = reading_resource.result(), reading_routers.result() or []
         reading_logs |= self._start_logs(gatherer, routers)

@@ -26,7 +26,7 @@ class Gap:
 
 @dataclass(frozen=True, order=True)
 class ContainerRun:
-    """One execution of a container, from its start to its exit. `number` is its restart count at the time."""
+    """One execution of a container, from start to exit. `number` is the number of restarts that preceded it."""
 
     pod: str
     uid: str
@@ -96,7 +96,7 @@ class Evidence:
 
     @property
     def seen_servers(self) -> list[Object]:
-        """The current server pods, plus those from the first collection, which may since have been replaced."""
+        """The current server pods, plus the pods seen when evidence was first collected, which may no longer exist."""
         return [*(self.first.servers if self.first else ()), *self.servers]
 
     @property
@@ -110,7 +110,8 @@ class Evidence:
     def online(self) -> list[str]:
         """The pods whose servers are ONLINE according to both the majority of the group and the server itself.
 
-        The majority alone is not enough, because it lists a crashed member as ONLINE for five more seconds.
+        The server's own state is checked too, because the group still lists a member as ONLINE for five seconds after
+        it has crashed.
         """
         agreed = {member.pod for member in self.topology.members if member.state == "ONLINE"}
         return sorted(pod for pod, member in self.members.items() if pod in agreed and member.state == "ONLINE")
@@ -137,7 +138,7 @@ class Evidence:
 
 
 def parse_time(text: object) -> datetime | None:
-    """Parse an ISO 8601 time and convert it to UTC. A time without a zone is in UTC. Return None for anything else."""
+    """Parse an ISO 8601 time and convert it to UTC, or return None if it is invalid. The default time zone is UTC."""
     try:
         parsed = datetime.fromisoformat(str(text))
     except ValueError:
@@ -146,7 +147,7 @@ def parse_time(text: object) -> datetime | None:
 
 
 def event_time(event: Object) -> datetime | None:
-    """Return when an Event last occurred. The field depends on the API through which it was recorded."""
+    """Return when an Event last occurred. The core and events.k8s.io APIs store this time in different fields."""
     return parse_time(
         lookup(event, "series", "lastObservedTime")
         or event.get("lastTimestamp")
@@ -163,9 +164,10 @@ def container_statuses(pod: Object) -> list[Object]:
 
 
 def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | None]]:
-    """Yield a tuple for each run of a pod's containers whose log is still available.
+    """Yield a tuple for each container run in a pod, if the run's log is still available.
 
-    The tuple holds the run, whether its log must be requested with `previous`, and its `terminated` state or None.
+    The tuple contains the run, whether its log must be requested with `previous=true`, and its `terminated` state (None
+    if it is still running).
     """
     for status in container_statuses(pod):
         state, last = status.get("state") or {}, lookup(status, "lastState", "terminated")

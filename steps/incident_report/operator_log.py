@@ -33,7 +33,7 @@ def own_lines(log: str, namespace: str, cluster: str) -> str:
     )
 
     def references(line: str) -> set[tuple[bool, bool]]:
-        """For each namespace-qualified name in a line, return whether its namespace and its name match the cluster."""
+        """Return a (namespace matches, name matches) pair for each namespace-qualified name in a log line."""
         found = [match for pattern in (_HOST, _PREFIX, slashed) for match in pattern.finditer(line)]
         return {(match["namespace"] == namespace, bool(own_object.fullmatch(match["name"]))) for match in found}
 

@@ -48,7 +48,8 @@ def find(evidence: Evidence) -> list[Sign]:
 def _was_ordered(sign: Sign, ran: float, decisions: Sequence[Sign]) -> bool:
     """Return whether a container exited because Kubernetes stopped it.
 
-    `ran` is the container's uptime in seconds. Decisions that Kubernetes made before the container started are ignored.
+    `decisions` lists the events that make Kubernetes stop a container, such as evictions. Events from before the
+    container started are ignored. `ran` is the container's uptime in seconds.
     """
     return sign.kind in (Kind.SHUT_DOWN, Kind.KILLED, Kind.UNKNOWN) and any(
         other.pod == sign.pod and within(other.at, sign.at, min(STOP_SECONDS, ran), 1) for other in decisions
@@ -78,8 +79,8 @@ def _exits(evidence: Evidence) -> Iterator[tuple[Sign, float]]:
 def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind, str, list[str]]:
     """Return the kind of failure, a short detail and the supporting log lines for an exit of mysqld.
 
-    The log is more reliable than the exit code. mysqld runs as PID 1, so the signal that it raises after a crash does
-    not kill it.
+    Crashes are detected mainly from the log, because the exit code may not show the signal. After a crash, mysqld
+    re-raises the signal to kill itself, but the kernel ignores it because mysqld is PID 1.
     """
     code = int(ended.get("exitCode") or 0)
 
@@ -160,15 +161,16 @@ def _deletions(evidence: Evidence) -> Iterator[Sign]:
 def _has_stopped(pod: Object) -> bool:
     """Return whether the kubelet has finished stopping a deleted pod.
 
-    At that point, `deletionTimestamp` is overwritten and no longer shows when the deletion was requested.
+    Once it has, the pod's `deletionTimestamp` is overwritten and no longer shows when the deletion was requested.
     """
     return bool(pod["metadata"].get("deletionGracePeriodSeconds") == 0)
 
 
 def _replacements(evidence: Evidence, known: Sequence[Sign]) -> list[Sign]:
-    """Infer pod deletions from creation times, unless an Event or another sign in `known` already explains them.
+    """Infer from their creation times which pods were deleted and recreated.
 
-    A pod is assumed to be a replacement if it is more than a minute younger than both its volume claim and its cluster.
+    A pod is assumed to be a replacement if it was created more than a minute after both its volume claim and its
+    cluster. It is skipped if an Event or a failure in `known` already explains the replacement.
     """
     signs = []
     claims = {name_of(claim): parse_time(claim["metadata"].get("creationTimestamp")) for claim in evidence.claims}

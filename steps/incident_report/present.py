@@ -48,7 +48,7 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
 
 
 def check(kube: Kube, cluster: str, credentials: Credentials | None) -> list[Finding]:
-    """Run the checks of check-cluster that concern the group, the Routers and the servers."""
+    """Run the checks of check-cluster that cover the group, the Routers and the servers."""
     if credentials is None:
         return [unknown("health", "the root account could not be read")]
 

@@ -99,7 +99,8 @@ def _forms(secret: str) -> set[str]:
 def secret_values(secret: Object) -> set[str]:
     """Return a Secret's values, except for user names, hosts and certificates.
 
-    For a multi-line value, such as a credentials file, the result also has each long line, without any `key=` prefix.
+    For a multi-line value, such as a credentials file, each long line is also returned separately, without any `key=`
+    prefix.
     """
     values = set()
     for key, encoded in (secret.get("data") or {}).items():

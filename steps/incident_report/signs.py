@@ -41,7 +41,7 @@ class Sign:
     """A sign of failure: one observed event or condition, such as a container exit or an expulsion from the group.
 
     Attributes:
-        pod: Name of the server's pod, or an empty string if it is unknown or the whole group is concerned.
+        pod: Name of the server's pod, or an empty string if it is unknown or the whole group is affected.
         proof: Supporting observations. They quote logs and Events, so they must not be sent to chat.
         detail: A few words for the summary, such as "signal 11". They never quote a log or an Event.
         lasting: Whether the condition still holds.

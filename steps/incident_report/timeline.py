@@ -17,7 +17,7 @@ BAD, NOTE, GOOD, ROUTINE = "bad", "note", "good", "routine"
 FOLD_SECONDS = 2
 """Identical messages within this many seconds are merged into one row, even if they come from different pods."""
 RETRY_SECONDS = 300
-"""The longer merge window for log messages that are not known state changes. Such messages are mostly retries."""
+"""Identical routine or unrecognized log messages within this many seconds are merged, because most are retries."""
 
 _MESSAGES = [
     (re.compile(pattern), tone)

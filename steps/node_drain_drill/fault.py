@@ -48,7 +48,7 @@ class DrainNode(Fault):
         self._inventory, self._options = inventory, options
         self._stopped = threading.Event()
         self._evictions: list[Eviction] = []
-        # Draining a Router's node removes no member if no server runs on that node.
+        # The drain removes a member only if the node has a server pod. A Router's node may have none.
         self.removes_member = bool(inventory.servers)
         owner = "Router" if inventory.router else "primary" if inventory.is_primary else "secondary"
         article = "a" if inventory.router else "the"
@@ -153,7 +153,7 @@ class DrainNode(Fault):
         )
 
     def _without_colocated(self, topology: Topology) -> Topology:
-        """Return the topology without the members that share the target's node. The target itself is kept."""
+        """Return the topology without the other members that run on the target's node."""
         inventory = self._inventory
         members = tuple(
             member

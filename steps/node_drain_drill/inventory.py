@@ -44,7 +44,8 @@ class DrainOptions:
 
     Attributes:
         target: primary, secondary, router or node.
-        node: The node to drain for `target=node`. For other targets, the node that the target must still be on, if set.
+        node: With `target=node`, the node to drain. With any other target it is optional, and the drill is refused if
+            the target is no longer on this node.
         switchover_first: Whether to switch the primary before the drain.
         eviction_seconds: Timeout for all evictions. If 0, it is derived from the pods' grace periods.
         empty_dir: Whether to evict unrelated pods that have an emptyDir volume.

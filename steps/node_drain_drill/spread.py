@@ -59,7 +59,9 @@ class ColocatedMember:
 def colocated_members(
     nodes_by_pod: Mapping[str, str], topology: Topology, drained: Sequence[str]
 ) -> list[ColocatedMember]:
-    """Return the members to move, leaving one on each shared node and preferring those that were drained.
+    """Return the members to move so that only one remains on each node.
+
+    The primary is never moved. Members that the drill has already evicted are chosen first.
 
     Args:
         nodes_by_pod: Node name of each server pod. Empty for an unscheduled pod.

@@ -32,7 +32,7 @@ CLAIM = timedelta(minutes=2)
 """Time for which a pod reserves a message that it is sending. Other pods do not send the message meanwhile."""
 
 MAX_FAILURES = 3
-"""Number of failed messages after which a pod stops sending to a destination. The next sweep tries again."""
+"""Number of failed sends after which a pod gives up on a destination. The next periodic sweep tries again."""
 
 
 @dataclass
@@ -49,7 +49,8 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
     """Queue the messages that `evaluate` produces, and deliver them.
 
     Args:
-        backlog: Whether to also deliver queued messages about problems that `evaluate` did not report.
+        backlog: Whether to deliver the whole queue. If false, only the messages about problems that `evaluate` has
+            just reported are delivered.
     """
     ids = [destination.id for destination in settings.destinations]
 
@@ -62,7 +63,7 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
                 # A destination URL has changed, so send the message to every destination that has not received it.
                 item.waiting = [each for each in ids if each not in item.sent]
         wanted = {message.key for message in rules.messages}
-        # Skip problems for which another pod is sending a message, so that a recovery cannot arrive before the failure.
+        # Skip problems that another pod is reporting, so that a recovery message cannot overtake the failure message.
         busy = {item.message.key for item in state.queue if item.claimed_until > stamp(now)}
         mine = [
             item for item in state.queue if item.message.key not in busy and (backlog or item.message.key in wanted)

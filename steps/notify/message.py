@@ -26,12 +26,13 @@ class Message:
 
     Attributes:
         key: Identifier of the problem. The messages about a problem and about its recovery have the same key.
-        title: Headline with only fixed words and valid Kubernetes names, because services escape titles inconsistently.
+        title: The headline. It contains only fixed text and valid Kubernetes names, because notification services
+            escape titles inconsistently.
         at: Time of the event. Delivery can be much later.
         run: URL of the run, or the command that shows it.
         report: URL of the report, or the command that downloads it.
-        silent: Whether the message is sent only to PagerDuty, to resolve an incident. Another message informs the
-            users.
+        silent: Whether the message only resolves a PagerDuty incident and is not sent elsewhere. This is used when
+            users get a separate message about the same event.
     """
 
     key: str

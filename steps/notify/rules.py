@@ -21,7 +21,10 @@ from steps.notify.state import Condition, State, stamp
 from steps.notify.wording import Wording
 
 REMINDER = timedelta(hours=12)
-"""Interval between reminders about an open problem. It is under 24 hours so that each nightly failure is reported."""
+"""Interval between reminders about an open problem.
+
+It is shorter than a day, so that a nightly run that keeps failing is reported every night.
+"""
 
 SAME_FAILURE = timedelta(minutes=15)
 """Time during which repeated failures of a runbook with the same cause are reported only once.
@@ -37,7 +40,7 @@ approval.
 """
 
 STEADY = timedelta(minutes=10)
-"""How long a binlog archiver must run to be considered recovered. It runs indefinitely, so it never succeeds."""
+"""How long a binlog archiver must keep running to count as recovered, since it never ends in phase Succeeded."""
 
 LOOK_BACK = timedelta(hours=1)
 """How far each sweep overlaps the previous one, to allow for clock skew and late status updates by Argo."""
@@ -70,7 +73,7 @@ class Rules:
         active = [run for run in runs if not run.finished]
         waiting = {self._approval(run) for run in active} | {self._stuck(run) for run in active}
         for key, condition in list(self.state.conditions.items()):
-            # Keep recent conditions, because a `notify` step may have added them after the runs were listed.
+            # Keep problems from the last minute, because a `notify` step may have added them after `runs` was listed.
             is_settled = condition.last < self._ago(timedelta(minutes=1))
             if key.startswith(("approval/", "pending/")) and key not in waiting and is_settled:
                 self._wait_ended(key, condition, runs)
@@ -100,7 +103,7 @@ class Rules:
         self.messages.append(message)
 
     def _ended(self, run: Run, failures: Sequence[Run]) -> None:
-        # Track a run's failure separately from its success, because the exit handler can fail after a success was seen.
+        # Record a failure under a separate key, because the exit handler can fail after a success was recorded.
         seen = f"{run.id}!" if run.has_failed else run.id
         if seen in self.state.seen or run.template == TEST_TEMPLATE:
             return
@@ -120,7 +123,7 @@ class Rules:
             message = self.wording.incident(run)
             self._tell(self._occurred(message.key, run.cluster, at), message)
         elif not (has_recovered or has_findings or run.game_day):
-            # `notify-successes: on` excludes scheduler runs. They have no cluster and succeed every few minutes.
+            # `notify-successes: on` covers only runs with a cluster, because scheduler runs succeed every few minutes.
             wanted = self.settings.successes
             if run.runbook in wanted or run.template in wanted or ("on" in wanted and run.cluster):
                 self.messages.append(self.wording.success(run))
@@ -148,13 +151,13 @@ class Rules:
         return True
 
     def _findings(self, run: Run, at: str) -> bool:
-        """Report changes in the critical findings of a health check, and return whether it has any."""
+        """Report changes in the critical findings of a health check, and return whether there are critical findings."""
         if run.critical_findings is None:
             return False
         health = run.checked_clusters
         clusters = {str(item.get("cluster")) for item in run.critical_findings} | set(health)
         if run.runbook == "check-all-clusters" and not run.has_failed:
-            # Also check clusters with open problems, so that the problems of deleted clusters are resolved.
+            # Include every cluster with an open problem, so that the problem is resolved if the cluster was deleted.
             clusters |= {condition.cluster for condition in self.state.conditions.values()}
         for cluster in sorted(filter(valid_name, clusters)):
             key = f"critical/{cluster}"
@@ -189,13 +192,13 @@ class Rules:
     def _approval(self, run: Run) -> str:
         """Report a run that is waiting for approval. Return the key of its `Condition`, or an empty string."""
         forms = [node for node in suspended_nodes(run.workflow).values() if not _is_pause(run, node)]
-        # Do not request approval for the drills of a game day, which approves them itself.
+        # Do not request approval for the drills of a game day, because the game day approves them.
         if not forms or run.game_day or run.spec.get("shutdown"):
             return ""
         return self._waiting(run, self.wording.approval(run, f"approval/{run.name}", forms[0]))
 
     def _stuck(self, run: Run) -> str:
-        """Report a run or step that has been pending for too long. Return its condition's key, or an empty string."""
+        """Report a run or step that has been pending too long. Return its `Condition` key, or an empty string."""
         if run.spec.get("suspend"):
             return ""
         # Include the `notify` pod, which `run.nodes` omits. The run cannot end until that pod has been scheduled.
@@ -233,10 +236,11 @@ class Rules:
 
 
 def _due_times(runs: Sequence[Run]) -> dict[str, str]:
-    """Return the time at which each run becomes due for notification, by run ID. It is empty if the run is not due.
+    """Return the time from which each run can be reported, by run ID. An empty string means that it is not due.
 
-    The notification for a failed game day also covers its drills. A failed drill is therefore reported separately only
-    if its game day passes or is deleted.
+    A run is normally due when it ends. A failed drill of a game day is not reported while the game day is running, or
+    if the game day fails too, because that notification covers its drills. The drill becomes due if the game day passes
+    or is deleted.
     """
     by_name = {run.name: run for run in runs}
     due = {run.id: run.finished for run in runs}

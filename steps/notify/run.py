@@ -116,10 +116,10 @@ class Run:
 
     @property
     def runbook(self) -> str:
-        """Name of the runbook, for messages.
+        """Name of the runbook, as shown in messages.
 
-        A CronWorkflow's runs and manual runs of the same template get the same name, unless several CronWorkflows share
-        that template.
+        Scheduled and manual runs of a template get the same name. The exception is `start-for-clusters`, which several
+        CronWorkflows share. Its runs are named after the template that they start.
         """
         if self.template == "start-for-clusters":
             return f"schedule for {valid_name(self.parameters.get('template', ''))}".strip()

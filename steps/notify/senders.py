@@ -24,7 +24,7 @@ TIMEOUT = 8.0
 """Timeout of an HTTP request that does not go through Apprise, in seconds."""
 
 TEST_KEY = "test"
-"""Key of the test message."""
+"""The `Message.key` of the message that `notify-test` sends."""
 
 PAGERDUTY_HOSTS = {"us": "https://events.pagerduty.com", "eu": "https://events.eu.pagerduty.com"}
 

@@ -45,8 +45,8 @@ class Condition:
         since: Time of the first occurrence.
         last: Time of the latest occurrence.
         told: Time of the latest message.
-        causes: Digest of the failure's cause, or the names of the critical checks. For a run that is waiting or
-            stuck, the run's name and title.
+        causes: For a failed run, a digest of the cause. For a health check, the names of the critical checks. For a
+            waiting or stuck run, its name and title.
     """
 
     cluster: str
@@ -80,7 +80,7 @@ class State:
 
     Attributes:
         since: Runs that finished before this time are ignored.
-        seen: Time at which each run that finished after `since` was evaluated, by `Run.id`.
+        seen: Time at which each finished run was evaluated, by `Run.id`. It covers the runs that ended after `since`.
         conditions: Open problems, by message key.
     """
 

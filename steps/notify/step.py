@@ -11,7 +11,7 @@ from steps.errors import BadParameters, StepError
 from steps.parameters import NAMESPACE_NAME, OBJECT_NAME
 
 STATUS_VARIABLE = "TIPHYS_WORKFLOW_STATUS"
-"""Environment variable with Argo's ``workflow.status``. The Workflow's own phase is still Running during a hook."""
+"""Environment variable with the run's result. A hook needs it because the Workflow's phase is still Running."""
 
 
 @dataclass(frozen=True)
@@ -23,9 +23,10 @@ class NotifyTestOutputs:
 @option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the run.")
 @option("--workflow", required=True, type=OBJECT_NAME, help="Name of the run.")
 def notify(namespace: str, workflow: str) -> None:
-    """Report a run's failure, waiting approval or incident report to the destinations in the Secret tiphys-notify.
+    """Send a notification that a run has failed, is waiting for approval or has written an incident report.
 
-    Without the Secret, the step does nothing. It always succeeds, because reap sends what it could not.
+    The destinations come from the Secret tiphys-notify. Without that Secret, the step does nothing. The step never
+    fails, because reap later sends any undelivered messages.
     """
     from steps.kube.client import connect
     from steps.notify import delivery
@@ -48,7 +49,7 @@ def notify(namespace: str, workflow: str) -> None:
 @option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the Secret tiphys-notify.")
 @option("--workflow", required=True, type=OBJECT_NAME, help="Name of this run, which the message links to.")
 def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
-    """Send a test message to every destination, and request the heartbeat URL. Fail if one of them does not work."""
+    """Send a test message to every destination, and request the heartbeat URL. Fail if any of these requests fails."""
     from steps.kube.client import connect
     from steps.notify import delivery, senders, state
     from steps.notify.message import INFORMATION

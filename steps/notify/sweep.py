@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from steps.kube.client import Kube, Object
 
 LIST_SECONDS = 20.0
-"""How long the sweep waits for the cleanup in `reap` to share its list of runs.
+"""How long the notification sweep waits for `reap` to pass it the list of runs that `reap` has already fetched.
 
-After this time, the sweep lists the runs itself, which doubles the pod's memory use.
+After this time, the sweep fetches its own list, which doubles the pod's memory use.
 """
 
 FINISH_SECONDS = 90.0
@@ -37,12 +37,12 @@ _PART_OF = "app.kubernetes.io/part-of"
 
 @contextmanager
 def sweeping(kube: Kube) -> Iterator[Callable[[list[Object]], None]]:
-    """Run the sweep in a background thread, so that it and the `with` block cannot delay or fail each other.
+    """Run the notification sweep in a background thread while the `with` block runs.
 
-    The heartbeat URL is requested only if both succeed.
+    A delay or failure in one does not affect the other. The heartbeat URL is requested only if both succeed.
 
     Yields:
-        A function with which the block shares its list of all runs.
+        A function that the block calls to pass its list of all runs to the sweep.
     """
     shared: queue.SimpleQueue[list[Object] | None] = queue.SimpleQueue()
     succeeded: list[Settings] = []

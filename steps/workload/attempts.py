@@ -7,20 +7,20 @@ from typing import NamedTuple
 
 NOT_COMMITTED = frozenset(
     {
-        1040,  # too many connections
-        1044,  # access denied to the schema
-        1045,  # access denied
-        1049,  # unknown schema
-        1142,  # command denied
-        1146,  # no such table
-        1203,  # too many connections for this user
-        1205,  # lock wait timeout
-        1213,  # deadlock
-        1290,  # super_read_only: the server is not the primary
-        1836,  # read-only mode
-        3098,  # the table does not meet the requirements of Group Replication
-        3101,  # rolled back by Group Replication after a certification conflict
-        4094,  # "All queries have been blocked while function 'group_replication_set_as_primary()' is executing"
+        1040,  # The server has reached `max_connections`.
+        1044,  # Access to the schema is denied.
+        1045,  # Authentication failed.
+        1049,  # The schema does not exist.
+        1142,  # The user lacks a privilege on the table.
+        1146,  # The table does not exist.
+        1203,  # The user has reached `max_user_connections`.
+        1205,  # A lock wait timed out.
+        1213,  # The transaction was rolled back to resolve a deadlock.
+        1290,  # `super_read_only` is set, because the server is not the primary.
+        1836,  # The server is running in read-only mode.
+        3098,  # The table does not meet the requirements of Group Replication.
+        3101,  # Group Replication rolled back the transaction after a certification conflict.
+        4094,  # Queries are blocked while `group_replication_set_as_primary()` is running.
     }
 )
 """Server errors that guarantee that the statement was not committed on any member.

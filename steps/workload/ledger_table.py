@@ -1,7 +1,8 @@
 """Creates, reads and clears the ledger table. These functions connect directly to a member, not through the Router.
 
-Rows are never removed with DELETE. A member that lacks one of them would stop its applier with error 1032, even if it
-is absent now and applies the transaction later. Instead, the table is dropped or replaced by a new one.
+Rows are removed by dropping or replacing the table, never with DELETE. If a member lacked one of the deleted rows, a
+replicated DELETE would stop its applier with error 1032. This also applies to a member that is offline now and applies
+the transaction when it rejoins.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from steps.workload.write_clients import CREATE
 _KEPT = -1
 """Reserved client number for the marker row that protects a run's rows from cleanup."""
 _DIVERGED = 1
-"""Value of `attempt` in a marker row, which flags a run whose rows differ between members."""
+"""Value of the `attempt` column in the marker row that flags a run whose rows differ between members."""
 _MISSING = (1049, 1146)
 """MySQL error numbers for an unknown schema and an unknown table."""
 _LOCK, _LOCK_SECONDS = "tiphys.ledger", 20
@@ -32,9 +33,10 @@ def exists(connection: Any) -> bool:
 
 
 def prepare(connection: Any, run: str) -> None:
-    """Create the table if it is missing, and remove rows that an earlier attempt of this run left.
+    """Create the ledger table if it is missing, and remove any rows from an earlier attempt of this run.
 
-    A ledger with evidence of diverged members is renamed first, which preserves each member's own rows.
+    If the existing table is kept as evidence that members have diverged, it is renamed and a new one is created.
+    Renaming preserves the differing rows on each member.
     """
     with _exclusive(connection):
         _create(connection)
@@ -47,7 +49,7 @@ def prepare(connection: Any, run: str) -> None:
 
 
 def clear(connection: Any, run: str) -> int:
-    """Remove a run's rows and return how many were removed. Do nothing if the ledger has evidence of divergence."""
+    """Remove a run's rows and return their number. Do nothing if the table is kept as evidence of diverged members."""
     with _exclusive(connection):
         rows = 0 if _has_evidence(connection) else _row_counts(connection).get(run, 0)
         if rows:

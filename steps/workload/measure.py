@@ -63,7 +63,7 @@ class MeasuredImpact:
         write: Write downtime from the start of the first action to the end of the measurement.
         of: Write downtime of each action by name, from its start to the start of the next action.
         gaps: Reasons why the measurement may be incomplete.
-        partial: Whether an earlier attempt of the run had its own clients, whose results are unknown.
+        partial: Whether the run was resumed, so that the measurements of an earlier attempt are missing.
         application: Availability of the application. None if no application was monitored.
     """
 
@@ -90,7 +90,7 @@ class MeasuredImpact:
 
     @property
     def lost(self) -> int | None:
-        """Number of acknowledged writes missing on any member. None if the check found none but was incomplete."""
+        """Number of acknowledged writes that are missing on any member. None if an incomplete check found no loss."""
         is_complete = not self.verification.unchecked and not self.partial
         return len(self.verification.lost) if self.verification.lost or is_complete else None
 

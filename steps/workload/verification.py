@@ -23,11 +23,11 @@ from steps.workload.attempts import Outcome
 from steps.workload.write_clients import ClientHistory
 
 CATCH_UP_SECONDS = 60
-"""Timeout for a member to apply the primary's transactions. After a fault, 15 to 30 s is normal."""
+"""Timeout for a member to apply the primary's transactions. After a fault, catching up normally takes 15 to 30 s."""
 FIND_SECONDS = 60.0
 """Timeout for finding a primary."""
 CLEANUP_CATCH_UP_SECONDS = 5
-"""Timeout for members to catch up before a cleanup compares their rows. It is short so that other cleanups can run."""
+"""Timeout for members to catch up before a cleanup compares their rows. A long wait would delay other cleanups."""
 REREAD_SECONDS = 0.5
 """Delay before re-reading members whose rows differ, because a secondary may commit just before the primary."""
 
@@ -215,7 +215,10 @@ def clear_unless_diverged(
 def _read_and_keep_evidence(
     topology: Topology, credentials: Credentials, run: str, seconds: int
 ) -> tuple[list[LedgerCopy], dict[str, set[tuple[int, int]]], list[LostWrite]]:
-    """Return each member's ledger summary, its row IDs, and the diverged writes, which are kept as evidence."""
+    """Read a run's rows on every member, and mark them to be kept as evidence if the members differ.
+
+    Return the result for each member, the row IDs by pod name, and the writes that only some members have.
+    """
     assert topology.primary is not None
     copies, ids_by_pod = _read_members(topology, credentials, run, seconds)
     suspects = {(write.client, write.sequence) for write in _disagreements(ids_by_pod)}

@@ -4,9 +4,9 @@ A client makes one attempt per interval. If it has no connection, it reconnects 
 time counts toward that attempt. A write without a response after `ANSWER_SECONDS` is in doubt, and the client continues
 on a new connection, as an application with a timeout would.
 
-The old connection stays open for `LATE_SECONDS`. A late response is recorded with its actual time, which resolves the
-in-doubt write. It does not end an outage, because writes that block when the group loses quorum are acknowledged in a
-burst while the group still accepts no new ones.
+The old connection stays open for `LATE_SECONDS`. If a late response arrives, its time and result are recorded, and the
+write is no longer in doubt. A late response does not count as the end of an outage. After a loss of quorum, the blocked
+writes may all be acknowledged while the group still rejects new writes.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ ANSWER_SECONDS = 2
 LATE_SECONDS = 30
 """Time to wait for a late response after a statement has timed out."""
 LAST_CALL_SECONDS = 0.5
-"""Time to wait for pending attempts when the measurement ends. Attempts still pending then are recorded as open."""
+"""Time to wait for pending attempts when the measurement ends. Any that remain are recorded without an end time."""
 
 CREATE = (
     "CREATE SCHEMA IF NOT EXISTS tiphys",
