@@ -1,4 +1,4 @@
-"""Generated names and resource versions."""
+"""Generated object names and parsing of resource versions."""
 
 from __future__ import annotations
 

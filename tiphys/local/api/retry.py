@@ -17,8 +17,8 @@ T = TypeVar("T")
 async def retry_on_conflict(change: Callable[[], Awaitable[T]]) -> T:
     """Call `change`, retrying if another client modifies the object between the read and the write.
 
-    The equivalent helper in the official Kubernetes package is not used because it imports the whole async client,
-    which takes 0.3 s and 26 MB of memory.
+    The official Kubernetes package has an equivalent helper, but importing that helper loads the package's whole async
+    client, which takes 0.3 s and 26 MB of memory.
 
     Args:
         change: Function that reads the object and writes it back with the resource version that it read.

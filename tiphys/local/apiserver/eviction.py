@@ -95,9 +95,10 @@ def _consumes_budget(pod: dict[str, Any], budget: dict[str, Any]) -> bool:
 
 
 def _spend_disruption(lifecycle: Lifecycle, record: Record, pod: str, dry: bool) -> None:
-    """Decrement the budget's allowed disruptions.
+    """Decrement the PodDisruptionBudget's `disruptionsAllowed` for one eviction.
 
-    This cannot be left to the disruption controller, which observes the pod's deletion only after a delay.
+    The disruption controller observes the pod's deletion only after a delay. Without this decrement, further evictions
+    during that delay could exceed the budget.
     """
     budget = copy_of(record)
     name, status = budget["metadata"]["name"], budget.setdefault("status", {})

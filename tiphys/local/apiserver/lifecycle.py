@@ -193,7 +193,10 @@ def copy_of(record: Record) -> dict[str, Any]:
 
 
 def can_be_removed(kind: Kind, meta: dict[str, Any]) -> bool:
-    """Return whether a terminating object can be removed now. Namespaces are removed by the garbage collector."""
+    """Return whether a terminating object can be removed now.
+
+    The result is always False for a namespace, because the garbage collector removes namespaces.
+    """
     is_held = kind is NAMESPACES or meta.get("finalizers") or meta.get("deletionGracePeriodSeconds")
     return bool(meta.get("deletionTimestamp")) and not is_held
 

@@ -111,7 +111,7 @@ async def watch(request: web.Request, target: Target, store: Store, hub: WatchHu
                 if text:
                     await _write(response, text)
             elif send_bookmarks:
-                # Nothing has changed since `version` was read, so it is safe to send that version as a bookmark.
+                # No event is pending, so the client has seen every change up to `version`. Send it as a bookmark.
                 await _write(response, bookmark(kind, version))
         if subscription.overrun:
             too_slow = ApiError(410, "Expired", "the watch fell too far behind; list again")

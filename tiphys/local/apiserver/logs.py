@@ -37,7 +37,7 @@ async def handle_log(request: web.Request, target: Target, store: Store, home: P
     follow = is_true(request, "follow") and not previous
     tail, limit = whole_number(request, "tailLines"), whole_number(request, "limitBytes")
     status = status_of(pod, container)
-    # During a back-off, the previous run's log has not been renamed yet, so read the current log file instead.
+    # During a restart back-off, the previous run's output is still in the current log file, so read that file.
     backing_off = "waiting" in (status.get("state") or {}) and bool(status.get("lastState"))
     path = log_file(home, pod, container, previous and not backing_off)
     try:

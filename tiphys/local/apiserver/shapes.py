@@ -54,7 +54,7 @@ def _check_types(value: Any, path: str) -> list[Cause]:
     for name, inner in value.items():
         field_path = f"{path}.{name}" if path else name
         if inner is None or name in _OPAQUE or (name == "status" and path):
-            continue  # Also skip a nested `status`, which is a string (as in a condition) and not an object.
+            continue  # Only the top-level `status` must be an object. A nested one, as in a condition, is a string.
         if path.endswith(("labels", "annotations", "matchLabels", "requests", "limits", "nodeSelector")):
             continue
         if name in _OBJECT_LISTS:

@@ -34,7 +34,10 @@ from tiphys.local.innodbcluster.sql import Session, SqlError
 BYTES_PER_CHUNK = 64 * 1000 * 1000
 THREADS = 4
 DUMPER = "stand-in for MySQL Shell"
-"""The dumper name written to ``@.json``. It distinguishes the dump from an unfinished Tiphys backup."""
+"""The name of the dump tool, as written to the dump's ``@.json`` file.
+
+This name distinguishes the dump of a MySQLBackup from an unfinished Tiphys backup.
+"""
 
 _MEMBER_STATE_QUERY = """\
 SELECT member_role, member_state,
@@ -70,7 +73,10 @@ class ShellSelection(Selection):
         return (not included or schema in included) and schema not in self._option_names("excludeSchemas")
 
     def table(self, schema: str, table: str) -> bool:
-        """Return whether a table or view is included. includeTables restricts only the schemas that it mentions."""
+        """Return whether a table or view is included in the dump.
+
+        `includeTables` filters a schema only if it lists at least one table of that schema.
+        """
         qualified_name, included = f"{schema}.{table}", self._option_names("includeTables")
         schema_tables = {name for name in included if name.startswith(f"{schema}.")}
         return (not schema_tables or qualified_name in schema_tables) and qualified_name not in self._option_names(

@@ -88,18 +88,18 @@ def _server(
         socket=_socket(run),
         pid_file=run / "mysqld.pid",
     )
-    # Removing these files is safe, because the kubelet starts a container only after its previous run has exited.
+    # Remove the previous mysqld's runtime files. The kubelet restarts a container only after its process has exited.
     # A stale socket lock file prevents mysqld from starting if another process has reused the PID in it.
     for leftover in ("mysql.sock", "mysql.sock.lock", "mysqld.pid"):
         (run / leftover).unlink(missing_ok=True)
     pod_folder = home / "pods" / meta["uid"] if home else Path(gettempdir())
     config = pod_folder / "my.cnf"
     config.write_text(compose(identity, mounts.get("/etc/my.cnf.d")))
-    config.chmod(0o600)  # mysqld ignores world-writable option files
+    config.chmod(0o600)  # mysqld would ignore the option file if it were world-writable.
     extra = [argument for argument in (container.get("args") or [])[1:] if not argument.startswith("--user")]
     argv = mysql.command("mysqld", f"--defaults-file={config}", *mysql.server_options, *extra)
     env = {**mysql.environment, "MYSQL_UNIX_PORT": str(identity.socket)}
-    if home:  # probes, hooks and exec commands inherit mysqld's environment
+    if home:  # Put the MySQL clients on mysqld's PATH, which probes, hooks and exec commands inherit.
         write_clients(mysql, pod_folder / "bin")
         env["PATH"] = f"{pod_folder / 'bin'}:{Path(sys.executable).parent}:{os.environ.get('PATH', os.defpath)}"
     return Launch(argv, env)

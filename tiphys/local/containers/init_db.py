@@ -32,7 +32,10 @@ CLONE_SECONDS, RESTART_SECONDS = 24 * 3600, 120
 
 
 class ShellSource:
-    """Hides the files of a dump that MySQL Shell would not load: ``tiphys.json`` and, by default, the user accounts."""
+    """A view of a dump without the files that MySQL Shell would not load.
+
+    ``tiphys.json`` is always hidden. The file with the user accounts is hidden unless `users` is true.
+    """
 
     def __init__(self, inner: Source, users: bool) -> None:
         self.inner, self.place = inner, inner.place
@@ -115,7 +118,7 @@ def finish_clone(address: str, root: Account, admin: Account, recovery: Account)
         try:
             with Session(root.user, root.password, address=address, read_seconds=60) as session:
                 if not session.rows(f"SHOW SCHEMAS LIKE '{SCHEMA}'") and session.rows("SELECT @@read_only") == [(0,)]:
-                    continue  # The server has not shut down yet.
+                    continue  # The server has not restarted with the cloned data yet.
                 create_local(session, recovery_statements(recovery))
                 session.run("SET GLOBAL super_read_only=OFF")
                 session.rows("SET PASSWORD FOR %s@%s = %s", (admin.user, admin.host, admin.password))

@@ -8,10 +8,10 @@ from pathlib import Path
 
 from tiphys.local.innodbcluster.names import SERVER_PORT, group_address, group_port
 
-# These settings are meant for laptops. They reduce the resident memory of an idle MySQL 9.7.4 from 548 MB to 280 MB.
-# The tables that monitoring and drills read (replication_*, threads, data locks, statement digests) stay enabled.
+# These settings reduce the resident memory of an idle MySQL 9.7.4 from 548 MB to 280 MB, to suit laptops.
+# Monitoring and drills need the replication, thread, data lock and statement digest tables, so those stay enabled.
 # The Performance Schema history tables are small, and memory instrumentation is turned off.
-# The cluster's own settings are included later and take precedence.
+# The cluster's own settings come later in my.cnf, so they override these defaults.
 _SIZES = """\
 innodb_buffer_pool_size=128M
 innodb_buffer_pool_chunk_size=32M

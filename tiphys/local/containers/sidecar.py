@@ -27,7 +27,7 @@ _IN_GROUP = (
 _HAS_METADATA = f"SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = '{SCHEMA}'"
 
 EARLIER_DATA = "data of an earlier cluster"
-"""Result of `configure` if the server has data from an earlier cluster and keeps its existing accounts."""
+"""The value that `configure` returns for a server that still has the data and accounts of an earlier cluster."""
 
 _DENIED = (1045, 1130, 1698)
 """MySQL error codes for access denied, host not allowed to connect, and access denied without a password."""
@@ -40,10 +40,12 @@ class ServerNotReady(Exception):
 def configure(address: str, socket: str, root: Account, admin: Account, recovery: Account) -> str:
     """Create the server's local accounts if they are missing, and return a description of the server's prior state.
 
-    A server that accepts the operator's account is already configured. A new server accepts root without a password
-    through the socket. As with Oracle's operator (9.1.0-2.2.2, sidecar_main.py, bootstrap), a server with the metadata
-    of an earlier cluster of the same name is not reconfigured. It keeps its old passwords and rejects the operator.
-    Only its recovery account gets a new password, because MySQL Shell always resets that password.
+    A server is already configured if the operator's account can log in. A server is new if root can log in through the
+    socket without a password.
+
+    A server that has the metadata of an earlier cluster of the same name is not reconfigured, as with Oracle's operator
+    (9.1.0-2.2.2, `bootstrap` in sidecar_main.py). Such a server keeps its old passwords, so the operator cannot log in.
+    Only the recovery account gets a new password, because MySQL Shell always resets that password.
 
     Raises:
         ServerNotReady: The server is not responding yet, or cannot be modified in its current state.
@@ -82,7 +84,7 @@ def configure(address: str, socket: str, root: Account, admin: Account, recovery
 def _load_dump(kube: PodsKube, pod: str, root: Account, admin: Account, recovery: Account) -> None:
     """Load the `initDB` data into a new cluster's first server. On failure, the sidecar exits and is restarted."""
     cluster = kube.cluster(kube.get("pods", pod)["metadata"]["labels"][names.LABEL_CLUSTER])
-    # Import the dump loader only after this check, so that sidecars with nothing to load do not depend on it.
+    # The dump loader is imported late, so that a sidecar with nothing to load does not depend on it.
     if not (cluster["spec"].get("initDB") and pod.endswith("-0")):
         return
     from tiphys.local.containers import init_db

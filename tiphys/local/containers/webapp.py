@@ -105,7 +105,7 @@ def application(visits: Visits) -> web.Application:
     async def front(request: web.Request) -> web.Response:
         try:
             number, server = await visits.visit()
-        except (mysql.connector.Error, OSError) as error:  # OSError includes TimeoutError
+        except (mysql.connector.Error, OSError) as error:  # `OSError` also catches `TimeoutError`.
             print(f"visit failed: {str(error) or 'no database connection was available'}", file=sys.stderr, flush=True)
             return _page(503, "The database is unavailable", "Please try again in a moment.")
         return _page(200, f"Visit {number}", f"Written and read back on server {server}.")

@@ -47,7 +47,7 @@ def surge_and_unavailable(deployment: Object, replicas: int) -> tuple[int, int]:
     rolling = strategy.get("rollingUpdate") or {}
     max_surge = resolve_int_or_percent(rolling.get("maxSurge"), replicas, "25%", round_up=True)
     max_unavailable = resolve_int_or_percent(rolling.get("maxUnavailable"), replicas, "25%", round_up=False)
-    # The rollout could not make progress if `maxSurge` and `maxUnavailable` were both zero.
+    # If `maxSurge` and `maxUnavailable` are both zero, allow one unavailable pod so that the rollout can proceed.
     return max_surge, max_unavailable if max_surge or max_unavailable else 1
 
 
@@ -71,7 +71,7 @@ def next_scales(
     if new_replicas != new.replicas:
         changes[new.name] = new_replicas
     min_available = replicas - max_unavailable
-    # Unavailable new pods reduce the number of old pods that can be removed.
+    # For each new pod that is not available yet, one more old pod must be kept.
     removable = total - min_available - (new.replicas - new.available)
     available = new.available + sum(scale.available for scale in old)
     for scale in old:

@@ -99,7 +99,7 @@ class EndpointsController:
     async def _reconcile(self, key: tuple[str, str]) -> None:
         service, current = self._caches.find("services", *key), self._caches.find("endpoints", *key)
         if service is None or not service["spec"].get("selector"):
-            # The garbage collector removes a deleted Service's Endpoints. Services without a selector are skipped.
+            # Skip Services without a selector. A deleted Service's Endpoints are left to the garbage collector.
             return
         pods = [pod for pod in self._caches.within("pods", key[0]) if _selects(service, pod)]
         desired = subsets(service, pods)

@@ -42,7 +42,7 @@ async def run_controllers(kube: Kube, settings: Settings) -> None:
     ]
     async with asyncio.TaskGroup() as group:
         group.create_task(caches.run())
-        # Wait for the caches to sync, or the controllers would create duplicates of existing objects.
+        # Wait for the caches to sync, so that the controllers do not create duplicates of existing objects.
         await caches.synced()
         log.info("controllers-started", extra={"controllers": len(controllers)})
         for controller in controllers:

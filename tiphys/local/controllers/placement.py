@@ -127,7 +127,7 @@ def _affinity_refusal(pod: Object, node: Object, nodes: Sequence[Object], runnin
     domain = _Domains(nodes)
     for term in _terms(pod, "podAffinity"):
         matching = [other for other in running if _term_selects(term, pod, other)]
-        # If only the pod itself matches its affinity term, allow any node. Otherwise, it could never be scheduled.
+        # If pods have affinity to each other, the first pod has no match yet, so allow it on any node.
         is_first = not matching and _term_selects(term, pod, pod)
         if not is_first and not any(domain.same(term["topologyKey"], node, other) for other in matching):
             return "node(s) didn't match pod affinity rules"

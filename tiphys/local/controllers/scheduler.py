@@ -22,7 +22,7 @@ class Scheduler:
         self._caches = caches
         self._queue = WorkQueue()
         # Pods that have been bound to a node but still appear unscheduled in the cache.
-        # If these were not tracked, pods created at the same time would all be assigned to the emptiest node.
+        # Counting these pods keeps the scheduler from assigning a burst of new pods to the same node.
         self._assumed: dict[str, dict[str, Any]] = {}
         self._unschedulable: set[tuple[str, str]] = set()
         self._event_tasks: set[asyncio.Task[None]] = set()

@@ -63,7 +63,7 @@ class StatefulSetController:
             try:
                 await kube.create("pods", pod)
             except AlreadyExists:
-                # Either the cache is stale, or an unrelated pod has this name and must be removed first.
+                # The cache is stale, or an unrelated pod has the same name. In either case, skip this pod for now.
                 continue
             except ApiError as error:
                 await kube.event(owner, "FailedCreate", f"create Pod {name} failed: {error.message}", "Warning")

@@ -29,8 +29,8 @@ REVISION = "controller-revision-hash"
 class Plan:
     """The next changes to make to a StatefulSet's pods and claims. A new plan is computed whenever a pod changes.
 
-    `claims` lists the claims to create before the pods in `create`. `delete` contains (pod, reason) pairs. `blocked`
-    contains (pod name, claim name) pairs for pods that cannot be created until the claim's deletion has finished.
+    The `claims` must be created first, and then the pods in `create`. `delete` contains (pod, reason) pairs. `blocked`
+    contains a (pod name, claim name) pair for each pod that cannot be created yet because its claim is being deleted.
     """
 
     claims: list[dict[str, Any]] = field(default_factory=list)

@@ -104,8 +104,6 @@ class Engine:
             priority = any_int(spec.get("priority", 0), "spec.priority")
             self.locks.wait(holder, tuple(keys), priority, workflow["metadata"]["creationTimestamp"])
 
-    # Informer callbacks and lookups
-
     def _workflow_changed(self, change: str, workflow: Json) -> None:
         key = key_of(workflow)
         written = self._written.get(key)
@@ -142,8 +140,6 @@ class Engine:
     def _lookup(self, namespace: str) -> Lookup:
         return lambda kind, name: self._find(kind, namespace, name)
 
-    # Reconciliation
-
     async def reconcile(self, key: Key) -> float | None:
         """Advance one workflow as far as possible. Return the requeue delay in seconds, or None."""
         workflow = self.workflows.objects.get(key)
@@ -157,7 +153,7 @@ class Engine:
         written = self._written.get(key)
         if written is not None:
             if version_of(written) > version_of(workflow):
-                workflow = written  # Use the engine's last write, which has not reached the cache yet.
+                workflow = written  # The cache is stale, so use the copy that the engine last wrote.
             else:
                 del self._written[key]
         views = self.pods.views(key, uid)
@@ -187,7 +183,7 @@ class Engine:
         looked_up: set[tuple[str, str, str]] = set()
         fetched: dict[tuple[str, str, str], Json] = {}
         while True:
-            # All workflows share these attributes. That is safe because nothing is awaited while they are in use.
+            # These attributes are shared by all workflows. This is safe because `advance` never yields to another task.
             self._cache_misses, self._fetched = set(), fetched
             try:
                 outcome = advance(workflow, views, now, self._lookup(key[0]), self.locks)

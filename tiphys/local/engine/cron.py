@@ -38,8 +38,8 @@ The engine uses it to detect a schedule change, so that it does not start catch-
 CLUSTER_SELECTOR = "tiphys.dev/cluster-selector"
 """Annotation with a label selector for the InnoDBClusters that a CronWorkflow works on.
 
-Unlike Argo, the engine skips a run if no InnoDBCluster matches the selector and the `tiphys-clusters` ConfigMap does
-not exist. Otherwise, an idle platform would start a process every minute.
+Unlike Argo, the engine skips a scheduled run if there is no cluster to work on: no InnoDBCluster matches the selector,
+and the `tiphys-clusters` ConfigMap does not exist. This keeps an idle platform from starting a process every minute.
 """
 
 
@@ -275,7 +275,7 @@ class CronController:
             return None
         written = self._written.get(key)
         if written is not None and version_of(written) > version_of(cron):
-            cron = written  # Use the controller's last write, which has not reached the cache yet.
+            cron = written  # The cache is stale, so use the copy that this controller last wrote.
         uid, now = cron["metadata"]["uid"], datetime.now(UTC)
         children = [self.workflows.objects[run] for run in self._runs.get(key, ()) if run in self.workflows.objects]
         actions = plan(cron, children, now, self._considered.get(uid))

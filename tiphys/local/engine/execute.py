@@ -99,7 +99,7 @@ def _kind(template: Json) -> str:
 
 
 class _TemplateRun:
-    """A template together with its resolved inputs. It runs more than once only if it has a `retryStrategy`."""
+    """The execution of one template with resolved inputs. With a `retryStrategy`, it can have several attempts."""
 
     def __init__(
         self, run: Run, ref: Json, place: Place, template: Json, context: str, inputs: Json, variables: Variables
@@ -206,7 +206,7 @@ class _TemplateRun:
             return run.mark(self.begin(name, "Pod", "Pending"), "Failed", failure)
         pod = pod_name(run.name, name, self.template["name"])
         variables = {**self.variables, **extra, "pod.name": pod, "node.name": name}
-        # Exclude `metrics`, which can refer to outputs that do not exist until the step ends.
+        # Do not substitute variables in `metrics`, which can refer to outputs that exist only after the step ends.
         excluded = ("inputs", "metrics", "retryStrategy")
         fields = {key: self.template[key] for key in self.template if key not in excluded}
         substituted = substitute(fields, variables)

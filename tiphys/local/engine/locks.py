@@ -1,8 +1,8 @@
 """Mutexes and semaphores shared between workflows, with their holders and wait queues.
 
 A waiter acquires all of its locks at once or none of them, which prevents deadlocks. Free locks go to the oldest waiter
-whose locks are all available. In Argo, the head of a semaphore's queue blocks the other waiters while it waits for a
-mutex. This engine lets the other waiters overtake the blocked waiter, which keeps its position in the queue.
+whose locks are all available. In Argo, the first waiter for a semaphore blocks the rest of the queue if it is also
+waiting for a mutex. In this engine, later waiters can overtake it, but it keeps its position in the queue.
 """
 
 from __future__ import annotations

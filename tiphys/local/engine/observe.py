@@ -38,7 +38,7 @@ def _after_resume(run: Run, node: Json) -> None:
     """Set the finish time of a resumed Suspend node, and apply defaults to the outputs that were not supplied."""
     if node["phase"] == "Succeeded" and not node.get("finishedAt"):
         run.mark(node, "Succeeded")
-        with suppress(SpecError):  # An output without a default stays unset.
+        with suppress(SpecError):  # If an output has no default, leave it unset instead of failing.
             fill_supplied(node)
     run.export(node)
 

@@ -102,7 +102,7 @@ def _stored_spec(workflow: Json, lookup: Lookup) -> Json:
     if "storedWorkflowTemplateSpec" not in status:
         status["storedWorkflowTemplateSpec"] = execution_spec(workflow, lookup)
     stored: Json = {key: value for key, value in status["storedWorkflowTemplateSpec"].items()}
-    # Take these fields from the live spec, because they can change while the workflow is running.
+    # These fields can be edited while the workflow runs, so read them from the Workflow instead of the stored spec.
     for field_name in ("shutdown", "suspend", "activeDeadlineSeconds"):
         if field_name in spec:
             stored[field_name] = spec[field_name]
@@ -123,7 +123,7 @@ def _label(workflow: Json, spec: Json, variables: Mapping[str, object]) -> None:
 def _operate(run: Run) -> None:
     status = run.status
     # The `Terminate` strategy fails a workflow that is still waiting for a lock, but `Stop` does not.
-    # This matches Argo's releaseLocksForPendingShuttingdownWfs.
+    # Argo does the same in `releaseLocksForPendingShuttingdownWfs`.
     started = "startedAt" in status
     if not started and run.shutdown and run.shutdown != "Stop":
         _end(run.workflow, "Failed", f"Stopped with strategy '{run.shutdown}'", run.now)

@@ -64,7 +64,7 @@ def build_pod(
     volumes = {item["name"]: item for item in (spec.get("volumes") or []) + (template.get("volumes") or [])}
     mounted = {item["name"] for item in container.get("volumeMounts") or []}
     if mounted:
-        # An undefined volume is not an error here. The API server and the kubelet reject the mount later.
+        # Ignore a mount of an undefined volume here, because the API server or the kubelet rejects it later.
         pod["volumes"] = [volume for name, volume in volumes.items() if name in mounted]
     for field in ("serviceAccountName", "nodeSelector", "affinity"):
         if value := template.get(field) or spec.get(field):

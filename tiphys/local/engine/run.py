@@ -61,8 +61,8 @@ class Run:
     def copy_of(cls, workflow: Json) -> Json:
         """Return a copy of `workflow` whose metadata and status can be modified.
 
-        The spec and the stored template spec are shared with the original. They are never modified, and copying and
-        comparing them would be expensive.
+        The copy shares `spec` and `status.storedWorkflowTemplateSpec` with the original. The engine never modifies
+        these two fields, and they would be expensive to copy and compare.
         """
         status = workflow.get("status") or {}
         copied = {key: value for key, value in status.items() if key != "storedWorkflowTemplateSpec"}
@@ -153,7 +153,7 @@ class Run:
         return [self.nodes[key] for key in node.get("children") or [] if key in self.nodes]
 
     def outbound(self, node: Json) -> list[Json]:
-        """Return the last nodes in the subtree of `node`. These become the parents of the next step group."""
+        """Return the nodes at which the subtree of `node` ends. They become the parents of the next step group."""
         if node["type"] in ("Pod", "Skipped", "Suspend"):
             return [node]
         if node["type"] == "Retry":

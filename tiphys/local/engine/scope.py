@@ -23,7 +23,7 @@ _PURE = re.compile(r"^\{\{\s*([^{}=][^{}]*?)\s*\}\}$")
 
 
 def workflow_variables(workflow: Json, spec: Json, values: Mapping[str, tuple[str, bool]], now: datetime) -> Variables:
-    """Return the ``workflow.*`` variables, except for status and failures.
+    """Return the ``workflow.*`` variables, except for ``workflow.status`` and ``workflow.failures``.
 
     Parameter values from the template can refer to variables such as ``{{workflow.name}}``. Values submitted by the
     caller are treated as literal text.
@@ -79,7 +79,7 @@ def template_variables(template: Json, inputs: Json) -> Variables:
         if "path" in item:
             variables[f"inputs.artifacts.{item['name']}.path"] = item["path"]
     for item in (template.get("inputs") or {}).get("artifacts") or []:
-        # Define the path variable even for an optional artifact that was not supplied.
+        # Define `inputs.artifacts.NAME.path` even for an optional artifact that was not supplied.
         variables.setdefault(f"inputs.artifacts.{item['name']}.path", item.get("path", ""))
     outputs = template.get("outputs") or {}
     for item in outputs.get("parameters") or []:

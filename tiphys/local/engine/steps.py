@@ -34,7 +34,7 @@ def advance_steps(run: Run, node: Json, template: Json, inner: Place, variables:
         for parent in [end for child in last_nodes for end in run.outbound(child)] or [previous]:
             run.child(parent, group)
         if not fulfilled(group):
-            # Merge the globals again to include outputs that other branches have exported in the meantime.
+            # Read the global variables again, because a parallel branch may have exported new global outputs.
             _execute_group(run, group, steps, inner, {**scope, **run.globals}, execute)
         if not fulfilled(group):
             return node
@@ -64,7 +64,7 @@ def _published_variables(run: Run, child_name: str, step: Json, inner: Place) ->
         try:
             template, _ = run.resolve(step, inner.context)
         except SpecError:
-            template = None  # A skipped step may refer to a template that does not exist.
+            template = None  # Tolerate a missing template, because the step may have been skipped.
     attempts = run.children(child) if child["type"] == "Retry" else []
     result = {**attempts[-1], "id": child["id"]} if attempts else child
     return step_variables(step["name"], result, template)

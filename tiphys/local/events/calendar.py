@@ -80,7 +80,10 @@ class Calendar:
         return f"{self.zone.key} {self.schedule or self.interval} {excluded}"
 
     def begin(self, now: datetime, last: datetime | None) -> datetime:
-        """Return the time after which to emit events, given the startup time (`now`) and the last event's time."""
+        """Return the time from which the calendar resumes. Only events scheduled after that time are emitted.
+
+        `now` is the startup time, and `last` is the time of the last emitted event, if any.
+        """
         if not self.catch_up or last is None:
             return max(now, last or now)
         return last if self.catch_up_limit is None else max(last, now - self.catch_up_limit)

@@ -1,13 +1,13 @@
 """Runs the calendars of EventSources, emitting the same events as Argo Events.
 
-In Argo Events (pkg/eventsources/sources/calendar/start.go), events that are due while the pod is down are lost,
-unless ``persistence`` specifies a ConfigMap and ``catchup`` is enabled. Missed events are then emitted at the next
-start, and an event that was sent but not yet recorded is emitted twice.
+Argo Events (pkg/eventsources/sources/calendar/start.go) loses the events that are due while its pod is down, unless
+``persistence`` specifies a ConfigMap and ``catchup`` is enabled. With those settings, it emits missed events at the
+next start. It also repeats any event that was sent but not yet recorded.
 
-The gateway stores an event and its Workflows in one transaction, so with ``catchup`` each event is emitted exactly
-once. This includes a missed first event, for which Argo Events has no record to resume from. Without ``catchup``,
-missed events are lost, as in Argo Events. A changed schedule applies only from the time of the change, whereas Argo
-Events would catch up on the new schedule since the last event.
+Without ``catchup``, the gateway loses missed events too. With ``catchup``, it emits each event exactly once, because it
+stores an event and its Workflows in one transaction. Unlike Argo Events, it catches up even if the very first event was
+missed. A changed schedule applies only from the time of the change, whereas Argo Events would emit every event of the
+new schedule since the last recorded event.
 """
 
 from __future__ import annotations
@@ -86,13 +86,13 @@ class CalendarSource:
             last = event_time if calendar.catch_up else max(event_time, datetime.now(UTC))
 
     async def _begin(self, source: CalendarEndpoint) -> datetime:
-        """Return the time after which this calendar's events are emitted.
+        """Return the time from which this calendar resumes. Only events scheduled after that time are emitted.
 
         If the calendar is new or has changed, that time is also saved in the store.
         """
         calendar, uid = source.calendar, source.source["metadata"]["uid"]
         async with self._writing[uid, source.event]:
-            # Read under the lock, so that a write in progress finishes first and its event is not emitted again.
+            # Wait for any write in progress. Otherwise the event being written would be missed and emitted twice.
             recorded = self._store.last_calendar_event(uid, source.event)
         times = [datetime.fromtimestamp(recorded.time, UTC)] if recorded is not None else []
         if calendar.config_map and (published := await self._read_last_event_time(source)):
@@ -117,7 +117,7 @@ class CalendarSource:
             reasons = [f"{event['eventTime']}: {refusal.reason}", *self._directory.faults(namespace)]
             log.warning("calendar-event-ignored", extra={"calendar": source.event, "reasons": reasons})
             self._directory.record_warning(source.source, "NotTaken", "; ".join(reasons))
-        # Shield the write, because this task is cancelled if the calendar changes.
+        # Shield the write from cancellation, because this task is cancelled whenever the calendar changes.
         await asyncio.shield(self._accept(source, event_time, workflows))
         if source.calendar.config_map:
             await self._publish_last_event(source, event)

@@ -88,7 +88,7 @@ class Gateway:
             return await self._accept(endpoint, event)
         except EventIgnored as ignored:
             if endpoint.is_github or endpoint.metadata.get("may-be-ignored") == "true":
-                # Some filtered events are expected, such as GitHub pings and resolved Alertmanager alerts.
+                # These sources routinely send events that match no filter, such as GitHub pings or resolved alerts.
                 return {"ignored": ignored.reason}
             raise HttpProblem(400, ignored.reason) from ignored
 

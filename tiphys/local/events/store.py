@@ -263,7 +263,7 @@ class Store:
                 meta["name"] = prefix + random_suffix()
             text = json.dumps({**workflow, "metadata": meta})
             # Generate the row ID here, because SQLite would reuse the highest ID after its row is deleted.
-            # IDs must never be reused, because they also identify tasks and dead letters.
+            # A row ID must never be reused, because it also identifies the row's worker task and dead letter.
             self._last = max(self._last + 1, time.time_ns())
             dead_letter, delivery = json.dumps(pending.dead_letter), json.dumps(pending.delivery)
             row = self._database.execute(

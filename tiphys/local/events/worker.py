@@ -171,9 +171,9 @@ class Worker:
         return None
 
     async def _compare_existing(self, resource: str, body: dict[str, Any], reason: str) -> Failure | None:
-        """Check whether the object that already exists matches `body`. Return None if it does, or a Failure otherwise.
+        """Return None if the existing object with the same name matches `body`, or a `Failure` otherwise.
 
-        The objects match if an earlier attempt created the object, for example just before a crash.
+        A match means that an earlier attempt already created the object, for example just before a crash.
         """
         if resource != "workflows":
             return None

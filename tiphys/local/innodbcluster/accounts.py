@@ -103,7 +103,7 @@ def refuse_earlier_cluster(session: Session, group_name: str) -> None:
     try:
         found = session.rows(f"SELECT cluster_id FROM {SCHEMA}.clusters WHERE cluster_id <> %s", (group_name,))
     except SqlError as error:
-        if error.errno not in (1049, 1146):  # ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE
+        if error.errno not in (1049, 1146):  # These codes mean that the metadata schema or its table does not exist.
             raise
         return
     if found:

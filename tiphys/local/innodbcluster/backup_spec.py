@@ -115,7 +115,10 @@ def parse_backup(backup: Mapping[str, Any], cluster: Mapping[str, Any]) -> Backu
 
 @dataclass(frozen=True)
 class CloneSpec:
-    """The donor in `initDB.clone`. The user's password is in the `rootPassword` key of the Secret named `secret`."""
+    """The clone donor from `initDB.clone`.
+
+    `secret` is the name of the Secret whose `rootPassword` key contains the password of `user`.
+    """
 
     user: str
     host: str

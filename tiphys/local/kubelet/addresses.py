@@ -9,7 +9,7 @@ from pathlib import Path
 from tiphys.local.process.settings import Settings
 
 LAST_HOST = 253
-"""Highest last octet of a pod address. The address that ends in .254 belongs to the node."""
+"""Highest value for the last octet of a pod's IP address. The value 254 is reserved for the node itself."""
 
 
 class AddressesExhausted(Exception):

@@ -78,7 +78,7 @@ class Container:
         self._process: ContainerProcess | None = None
         self._probes: asyncio.Task[None] | None = None
         self._stopping = asyncio.Event()
-        # A separate task handles a failed probe, because the probe task is cancelled when the process exits.
+        # A failed probe stops the container in a separate task, because stopping it cancels the probe task.
         self._killer: asyncio.Task[None] | None = None
         self.state: dict[str, Any] = {
             "waiting": {"reason": "PodInitializing" if pod["spec"].get("initContainers") else "ContainerCreating"}
@@ -208,11 +208,11 @@ class Container:
         self._view.changed()
 
     async def _discard_unstarted_run(self) -> None:
-        """Discard the latest container run if the previous kubelet recorded it but exited before starting it."""
+        """Discard the latest container run if the previous kubelet exited between recording and starting that run."""
         container_id = self.record.container_id
         if ContainerProcess.began(self._base, container_id):
             return
-        # The shim may be about to start the program. Kill the shim first, and then check again.
+        # The run's wrapper script may be about to start the program, so kill the script before checking again.
         await ContainerProcess(self._base, container_id, 0, self.record.started_at).clean()
         if not ContainerProcess.began(self._base, container_id):
             self.record.undo()
@@ -264,7 +264,7 @@ class Container:
             return
         exit_task = asyncio.create_task(process.wait())
         await self._pre_stop(exit_task, deadline)
-        # Retry the signal, because the shim of a container that has just started may not have written the PID yet.
+        # Retry SIGTERM until it is delivered, because a container that has just started may have no PID file yet.
         while not exit_task.done() and not process.signal(signal.SIGTERM) and deadline.left():
             await asyncio.wait({exit_task}, timeout=0.01)
         while not exit_task.done() and deadline.left():
@@ -347,7 +347,7 @@ class Container:
         """Stop the container after a failed startup or liveness probe. The restart policy then applies."""
         self._view.event("Unhealthy", f"{kind} probe failed: {message}", "Warning")
         if self._stopping.is_set():
-            return False  # The container is already being stopped, with the pod's grace period.
+            return False  # The pod is already stopping this container, so the failed probe needs no action.
         self._view.event("Killing", f"Container {self.name} failed {kind.lower()} probe, will be restarted", "Normal")
         probe = self._spec[f"{kind.lower()}Probe"]
         grace = probe.get("terminationGracePeriodSeconds")

@@ -85,7 +85,7 @@ def node_status(settings: Settings, number: int, now: float, since: str | None =
             "osImage": "local processes",
             "operatingSystem": "linux",
             "architecture": ARCHITECTURES.get(platform.machine(), platform.machine()),
-            # Derive these IDs from the node instead of the machine, so that each node has unique, stable IDs.
+            # Derive `machineID` and `systemUUID` from the node, so that they are stable and differ between nodes.
             "machineID": _identity(settings, number).hex,
             "systemUUID": str(_identity(settings, number)),
             "bootID": Path("/proc/sys/kernel/random/boot_id").read_text().strip(),

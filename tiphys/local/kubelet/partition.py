@@ -1,9 +1,8 @@
 """Isolate pods from the network by repeatedly scanning for their sockets and setting a TCP-MD5 key on each.
 
 Nothing is saved to disk, because the kernel keeps the keys on the sockets. After a restart, the kubelet isolates the
-pods that the NetworkPolicies select, and removes the keys from all other pods. While the kubelet is down, blocked
-connections and new inbound connections stay blocked. New outbound connections are not blocked until the kubelet is
-back.
+pods that the NetworkPolicies select, and removes the keys from all other pods. While the kubelet is down, an isolated
+pod's existing connections and new inbound connections stay blocked, but the pod can open new outbound connections.
 """
 
 from __future__ import annotations
@@ -28,16 +27,16 @@ SCAN_SECONDS = 0.004
 WALK_SECONDS = 0.025
 """Interval between searches for new processes in isolated pods."""
 SETTLED_SECONDS = 1.0
-"""Age in seconds after which a process without a pod's environment is no longer checked.
+"""Age in seconds at which a process without a pod's environment variable is assumed not to belong to a pod.
 
-Younger processes are checked again, because a process gets the pod's environment only when it calls exec.
+A younger process is checked again later, because it gets the pod's environment only when it calls exec.
 """
 HELD = 150
-"""Maximum number of duplicated sockets kept per pod. See `_Partition.held_sockets`."""
+"""Maximum number of an isolated pod's sockets that the kubelet keeps open. See `_Partition.held_sockets`."""
 HEAL_PAUSES = (0.0, 0.05, 0.5)
-"""Delay in seconds before each pass that removes a pod's TCP-MD5 keys.
+"""Delays in seconds before the successive passes that remove the TCP-MD5 keys from a pod's sockets.
 
-Several passes are needed, because a connection that is accepted during a pass can inherit the key.
+Several passes are needed, because a connection accepted during one pass can inherit the listening socket's key.
 """
 
 keys: dict[str, bytes] = {}
@@ -176,7 +175,7 @@ class PartitionEnforcer:
             for partition in [*self._partitions.values(), *new]:
                 self._scan(partition)
             if new:
-                # Register a pod even if its isolation failed partway, so that the next iteration removes its keys.
+                # Track a pod even if isolating it failed partway, so that the next iteration removes its TCP-MD5 keys.
                 with self._lock:
                     self._partitions |= {partition.uid: partition for partition in new}
                     self._changed.notify_all()
@@ -222,7 +221,7 @@ class PartitionEnforcer:
             with self._lock:
                 self._errors[partition.uid] = str(error)
                 self._changed.notify_all()
-        except OSError as error:  # For example, too many open files. The next scan tries again.
+        except OSError as error:  # An error such as "too many open files" is only logged, and the next scan retries.
             log.error("partition-scan-failed", extra={"uid": partition.uid, "error": str(error)})
 
     def _sign(self, partition: _Partition, inode: int, connection: socket.socket, key: bytes) -> None:
@@ -247,8 +246,8 @@ class PartitionEnforcer:
     def _heal_partition(self, partition: _Partition) -> None:
         """End a pod's isolation by removing the TCP-MD5 keys from its sockets.
 
-        The duplicates in `held_sockets` are handled first, because the pod may have closed its own descriptors for
-        them.
+        The duplicated sockets in `held_sockets` are processed first. The pod may have closed its own descriptors for
+        those sockets, in which case a scan of its processes would not find them.
         """
         for connection in partition.held_sockets.values():
             tcp_md5.unsign(connection)
@@ -302,7 +301,7 @@ def _running_pids() -> set[int]:
 
 
 def _is_settled(pid: int) -> bool:
-    """Return whether a process is old enough to have called exec, so that its environment identifies its pod."""
+    """Return whether a process is old enough to assume that it has called exec and has its final environment."""
     stat = read_stat(pid)
     age = time.clock_gettime(time.CLOCK_BOOTTIME) - stat.started / os.sysconf("SC_CLK_TCK") if stat else 0.0
     return age > SETTLED_SECONDS

@@ -170,7 +170,7 @@ class PodWorker:
         self._stopped = True
         containers = [*self._init, *self._main]
         await asyncio.gather(*(container.stop(deadline) for container in containers))
-        # If no container is running, the task may still be waiting to start one, so cancel it after a second.
+        # If no container is running, `run_task` may be stuck waiting to start one. Cancel it after a second.
         if not any("running" in container.state for container in containers):
             finished, _ = await asyncio.wait({run_task}, timeout=1.0)
             if not finished:

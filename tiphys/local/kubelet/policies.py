@@ -110,7 +110,7 @@ class NetworkPolicies:
         others = [uid for uid in others if uid not in isolated]
         try:
             healed = await asyncio.to_thread(self._partitions.heal, others)
-        except Exception as error:  # A failure here must not stop the kubelet's other tasks.
+        except Exception as error:  # Log any error, so that a failed cleanup does not stop the kubelet's other tasks.
             log.warning("partition-check-failed", extra={"error": str(error)})
             return
         if healed:

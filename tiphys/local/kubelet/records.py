@@ -77,7 +77,7 @@ class ContainerRecord:
         self.save()
 
     def undo(self) -> None:
-        """Revert `begin`. This is needed if the kubelet recorded a run but exited before starting the container."""
+        """Revert `begin`, for a run that was recorded but never started because the kubelet exited first."""
         self.restarts -= 1 if self.last else 0
         self.container_id = (self.last or {}).get("containerID", "")
         self.terminated = self.last

@@ -21,8 +21,8 @@ from tiphys.local.kubelet.processes import Sweeper, ended, members
 from tiphys.local.process.launch import Launch, main_pid
 from tiphys.local.process.proc_stat import is_running, parse_stat
 
-# The traps keep the shim alive if a signal is sent to the whole process group.
-# The signals are trapped instead of ignored, because the container's program would inherit an ignored signal.
+# This wrapper script (the shim) traps signals, so that it survives a signal sent to the whole process group.
+# Ignoring the signals instead of trapping them would make the container's program ignore them too.
 # The shim discards its own stderr to keep the shell's "Killed" message out of the container log.
 # The program runs in a subshell, because dash would otherwise write "Killed" to the program's stderr.
 # The script uses only shell builtins, because the container's PATH may not contain the standard tools.
@@ -123,7 +123,7 @@ class ContainerProcess:
             process._watch()
         except ProcessLookupError:
             return None
-        # Check again, because the PID could have been reused before the pidfd was opened.
+        # Check the start time again, because the PID could have been reused before the pidfd was opened.
         if not is_running(shim, stat.started):
             process.detach()
             return None
@@ -133,7 +133,8 @@ class ContainerProcess:
     def began(cls, base: Path, container_id: str) -> bool:
         """Return whether the container's program may have started.
 
-        The shim writes the container ID to a file just before it starts the program.
+        The wrapper script records the container ID in a file just before it starts the program. This method checks for
+        that record.
         """
         return last_run(base)[0] == container_id
 
@@ -184,7 +185,7 @@ class ContainerProcess:
         """Send SIGKILL to all of the container's processes and wait for them to exit."""
         while self._exit_task is not None and not self._exit_task.done():
             if not self.signal(signal.SIGKILL):
-                # The main process was not found, so kill all of the container's processes except the shim.
+                # The main process was not found. Kill all other processes of the container, except its wrapper script.
                 pids = await asyncio.to_thread(members, self.container_id, self._shim)
                 if not self._exit_task.done():
                     for pid in pids:

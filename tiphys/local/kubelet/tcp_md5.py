@@ -19,10 +19,10 @@ import socket
 import struct
 from contextlib import suppress
 
-_TCP_MD5SIG_EXT = 32  # Defined in <linux/tcp.h> since Linux 4.13.
-_PREFIX = 1  # TCP_MD5SIG_FLAG_PREFIX
-_PIDFD_GETFD = 438  # System call number, which is the same on all architectures.
-_LISTEN = 10  # TCP_LISTEN
+_TCP_MD5SIG_EXT = 32  # This socket option is defined in <linux/tcp.h> since Linux 4.13.
+_PREFIX = 1  # This flag is `TCP_MD5SIG_FLAG_PREFIX` in <linux/tcp.h>.
+_PIDFD_GETFD = 438  # This system call has the same number on all architectures.
+_LISTEN = 10  # This state is `TCP_LISTEN` in <net/tcp_states.h>.
 _IP_FAMILIES = (socket.AF_INET, socket.AF_INET6)
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -113,7 +113,7 @@ def unsign(connection: socket.socket) -> bool:
     """Remove the TCP-MD5 key from a socket. Return whether it had one."""
     scopes: list[tuple[int, int, bytes]] = [(family, 0, b"") for family in _families(connection)]
     with suppress(OSError):
-        # An accepted connection inherits the listener's key, but only for its peer's address. Remove that key too.
+        # An accepted connection inherits a copy of the listener's key, scoped to the peer's address. Remove that too.
         host = connection.getpeername()[0]
         ip = host.removeprefix("::ffff:") if "." in host else host
         version, prefix = (socket.AF_INET6, 128) if ":" in ip else (socket.AF_INET, 32)

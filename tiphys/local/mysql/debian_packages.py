@@ -43,7 +43,7 @@ Acquire::Languages "none";
 Acquire::Check-Valid-Until "false";
 Acquire::Retries "3";
 """
-# Check-Valid-Until is off because a sid mirror may serve an expired release file. Signatures are still verified.
+# `Check-Valid-Until` is off because a Debian sid mirror may serve an expired release file. apt still checks signatures.
 
 
 class DownloadFailed(Exception):

@@ -1,7 +1,7 @@
-"""Track deleted pods that the operator abandons. These pods remain until a user removes their finalizers.
+"""Track the deleted pods that the operator abandons, which remain until a user removes their finalizers.
 
-Oracle's operator diagnoses the cluster when a server pod is deleted. If it finds two primaries, which can happen during
-a failover, it raises an error that is never retried (9.1.0-2.2.2, ``on_pod_deleted`` and ``repair_cluster``).
+Oracle's operator diagnoses the cluster when a server pod is deleted. If it finds two primaries, as can happen during a
+failover, its deletion handler fails and is never retried (9.1.0-2.2.2, ``on_pod_deleted`` and ``repair_cluster``).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from tiphys.local.operator.member import Member
 
 
 class AbandonedPods:
-    """Records, for each deleted pod, the first cluster status diagnosed after the deletion."""
+    """Remembers the cluster status at the time of each pod's deletion. If it was SPLIT_BRAIN, the pod is abandoned."""
 
     def __init__(self) -> None:
         self._diagnosed: dict[str, str] = {}

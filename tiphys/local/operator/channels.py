@@ -1,9 +1,9 @@
 """Reject servers that have an unknown replication channel, as Oracle's operator does.
 
-MySQL Shell does not reboot a group from such a server or let it join, even if the channel is stopped
+MySQL Shell does not reboot a group from such a server or let the server join, even if the channel is stopped
 (``validate_async_channels``). The operator's handler then fails and runs again only when the pod changes
-(``on_pod_event`` in 9.1.0-2.2.2). On a real cluster, nothing happened for 80 s after the channel was removed. After the
-pod was annotated, the server was ONLINE in 17 s.
+(``on_pod_event`` in 9.1.0-2.2.2). Removing the channel is therefore not enough. On a real cluster, the server had still
+not joined 80 s after the channel was removed, but was ONLINE 17 s after its pod was annotated.
 """
 
 from __future__ import annotations

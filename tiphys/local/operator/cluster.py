@@ -43,8 +43,8 @@ INVALID_POLL_SECONDS = 10.0
 EXPULSION_POLL_SECONDS = 0.1
 """Reconcile interval while a crashed server is waiting to be expelled.
 
-The interval is short so that the server can rejoin in time for the other members' next attempt to reconnect to it. With
-MySQL's defaults, one attempt comes less than a second after the expulsion, and the next comes 7 s later.
+The interval is short because the server should start to rejoin before the other members next try to connect to it. With
+MySQL's defaults, they try less than a second after the expulsion, and then not again for 7 s.
 """
 
 
@@ -111,7 +111,7 @@ class ClusterController:
         if not deleting:
             await self._add_finalizers(cluster, pods, members)
             if has_many_primaries(members):
-                # Do nothing in multi-primary mode, where MySQL Shell would only report a metadata mismatch.
+                # Leave a multi-primary group alone. MySQL Shell would only report a metadata mismatch for it.
                 return POLL_SECONDS
         diagnosis = diagnose(members, created, deleting)
         primary_unregistered = not deleting and is_blind(diagnosis)

@@ -30,14 +30,14 @@ class Leave:
 
 @dataclass(frozen=True)
 class AllowShutdown:
-    """Action that lets a server shut down, because it has left the group and the operator no longer needs it."""
+    """Action that removes the membership finalizer from a deleted pod, which lets the pod's server shut down."""
 
     member: Member
 
 
 @dataclass(frozen=True)
 class AllowDeletion:
-    """Action that allows a pod's removal after the operator has finished handling its deletion."""
+    """Action that removes kopf's finalizer from a deleted pod, once the operator has handled the deletion."""
 
     member: Member
 
@@ -60,7 +60,7 @@ class Errant:
 
 @dataclass(frozen=True)
 class Lost:
-    """A server that considers itself a member, although the group has quorum without it and does not list it."""
+    """An expelled server that still considers itself a member, although the group with quorum no longer lists it."""
 
     member: Member
 
@@ -87,7 +87,7 @@ def decide(members: Sequence[Member], diagnosis: Diagnosis, deleting: bool) -> l
 
 
 def awaits_expulsion(member: Member, diagnosis: Diagnosis) -> bool:
-    """Return whether a restarted server must wait to rejoin until the group has expelled its old incarnation."""
+    """Return whether the group still lists a restarted server, which cannot rejoin until that entry is expelled."""
     group, view = diagnosis.group, member.view
     if group is None or view is None or view.state != "OFFLINE":
         return False
@@ -105,7 +105,7 @@ def _decide_for_deleted(member: Member, diagnosis: Diagnosis, deleting: bool) ->
         return Leave(member)
     if view is None and member.running and not deleting and member.deleting < STOP_SECONDS / 2:
         return None  # Wait briefly, in case the server has missed only a single probe.
-    # The replacement pod joins as a new member, so wait for a primary to remove the old member from the metadata.
+    # Delay the shutdown until this member is out of the metadata, because its replacement joins as a new member.
     registered = not diagnosis.status or any(item.label == member.name for item in diagnosis.registered)
     if registered and not deleting and member.deleting < STOP_SECONDS:
         return None
@@ -136,5 +136,5 @@ def _decide_for_joining(member: Member, diagnosis: Diagnosis) -> Action | None:
         return Errant(member, errant_count)
     registered = {item.uuid for item in diagnosis.registered}
     if view.uuid in registered and not member.ready:
-        return None  # A former member is rejoined only after its pod is Ready again.
+        return None  # Do not rejoin a former member until its pod is Ready again.
     return Join(member, rejoin=view.uuid in registered)

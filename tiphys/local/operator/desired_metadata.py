@@ -20,8 +20,9 @@ def desired_metadata(
 ) -> ClusterMetadata:
     """Return the desired contents of the cluster metadata.
 
-    A server is added when its registration is due and stays as long as its pod exists. If the pod is being deleted, the
-    server is removed as soon as it has left the group. An unresponsive server keeps its current entry.
+    A new server is added once its registration delay has passed. Its entry is kept as long as its pod exists, even if
+    the server is unresponsive. If the pod is being deleted, the entry is removed as soon as the server has left the
+    group.
 
     Args:
         due: UUIDs of the new members that are due for registration (see `Registrations.due`).

@@ -75,12 +75,12 @@ def has_many_primaries(members: Sequence[Member]) -> bool:
 
 
 def observed_states(members: Sequence[Member], diagnosis: Diagnosis) -> dict[str, str]:
-    """Return each server's state by pod UID. The cluster status is updated only when a server's state changes.
+    """Return each server's state, by pod UID. The cluster status is updated only when one of these states changes.
 
-    The operator notices a failed member only when its pod is Ready again or its deletion has been handled. It notices a
-    new member only when that member is in the metadata. The status can therefore lag by half a minute. While a member
-    is being rebuilt, the status is ONLINE with one member fewer, because it was computed before the empty server
-    joined.
+    A failed member's state changes only when its pod is Ready again or the pod's deletion has been handled. A new
+    member has no state until it is in the metadata. The cluster status can therefore lag by half a minute. For example,
+    while a member is being rebuilt, the status still shows ONLINE with one member fewer, as computed before the empty
+    server joined.
     """
     registered = {item.uuid for item in diagnosis.registered}
     online = diagnosis.online if diagnosis.group else [m.name for m in members if m.view and m.view.in_group]
@@ -122,7 +122,7 @@ def _status(members: Sequence[Member], group: View | None, primaries: int) -> st
         elif view.in_group:
             isolated += states.get(view.uuid) not in IN_GROUP
         elif group is None or view.uuid in registered or view.uuid in states or member.deleting is not None:
-            offline += 1  # count only former members, not servers that never joined
+            offline += 1  # A server that has never joined the group is not counted as offline.
     if primaries > 1:
         return _mark_uncertain("SPLIT_BRAIN", unreachable)
     if group:

@@ -19,7 +19,10 @@ LEAVE_SECONDS = 30
 """Timeout for leaving a group that can still reach consensus."""
 
 LONGEST_LEAVE = 240
-"""Timeout in seconds for leaving a group that cannot reach consensus. MySQL waits twice, for one minute each."""
+"""Timeout in seconds for leaving a group that cannot reach consensus.
+
+In that situation, MySQL itself waits for two consecutive timeouts of one minute each.
+"""
 
 CLONE_BYTES = 256 * 1024 * 1024
 """Data size above which an empty member is provisioned by cloning instead of from a donor's binary log."""
@@ -106,9 +109,10 @@ def join(address: str, admin: Account, recovery: Account, peers: Sequence[str], 
 
 
 def _match_group_mode(session: Session, peer: str, admin: Account) -> None:
-    """Set a server's topology mode to match the group's.
+    """Set a server to the group's mode, either single-primary or multi-primary.
 
-    A member that was offline during a mode change keeps the old mode in mysqld-auto.cnf, and the group rejects it.
+    A member that was offline during a mode change still has the old mode in mysqld-auto.cnf. The group would reject
+    that member.
     """
     with Session(admin.user, admin.password, address=peer) as other:
         group_mode = other.rows(MODE)

@@ -1,8 +1,9 @@
 """Simulate how Oracle's operator receives, and sometimes misses, group view changes.
 
-Oracle's operator keeps a session open to the primary, which notifies it of each new view. If that server exits without
-leaving the group, the operator blocks in `select()` on the dead session for up to 1000 s. During that time, pod labels
-and annotations are not updated, so the new primary is not labeled as such (observed on 9.1.0-2.2.2).
+Oracle's operator keeps a session open to the primary and is notified of each new view through that session. If the
+primary exits without leaving the group, the operator blocks in `select()` on the dead session for up to 1000 s. During
+that time, pod labels and annotations are not updated, so the new primary does not get the PRIMARY label (observed on
+9.1.0-2.2.2).
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class GroupMonitor:
         self._followed_server, self._last_view, self._deaf_until = None, None, 0.0
 
     def has_news(self, members: Sequence[Member], diagnosis: Diagnosis) -> bool:
-        """Return whether the group's view differs from the last one received."""
+        """Return whether there is a new group view that Oracle's operator would have been notified of."""
         if self._followed_server and self._followed_server not in {
             (member.uid, member.restarts) for member in members if member.running
         }:
@@ -43,7 +44,7 @@ class GroupMonitor:
             return False
         primary = next((member for member in members if member.view and member.view.uuid == diagnosis.primary), None)
         if primary is None or any(peer.state not in IN_GROUP for peer in group.peers):
-            return False  # The view does not change until the group has expelled the unreachable member.
+            return False  # MySQL installs a new view only after the unreachable member is expelled, so wait for that.
         self._followed_server = primary.uid, primary.restarts
         previous_view, self._last_view = self._last_view, (group.view_id, frozenset(group.peers))
         return previous_view != self._last_view

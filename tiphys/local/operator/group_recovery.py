@@ -24,7 +24,7 @@ log = logging.getLogger(__name__)
 Object = Mapping[str, Any]
 
 END_GROUP = "end-group"
-"""Key that identifies the task for stopping a stuck replication group."""
+"""Key in `ClusterContext.tasks` for the task that stops a stuck replication group."""
 
 
 class GroupRecovery:
@@ -63,7 +63,7 @@ class GroupRecovery:
             log.debug("bootstrap-delayed", extra={"cluster": spec.name, "reason": decision.reason})
             return
         if context.tasks:
-            return  # Wait for the tasks that were started before the outage to finish.
+            return  # Do not bootstrap until the tasks that were started before the outage have finished.
         member = decision.member
         assert member.view is not None
         pod = next(pod for pod in pods if pod["metadata"]["uid"] == member.uid)
@@ -91,7 +91,7 @@ class GroupRecovery:
         if intent:
             meta["annotations"][names.ANNOTATION_REBOOT] = f"{time.time():.0f}"
         if version:
-            # If the cluster has changed since it was read, the patch fails and the next reconcile decides again.
+            # Make the patch fail if the InnoDBCluster has changed since it was read. The next reconcile starts over.
             meta["resourceVersion"] = version
         await self._context.kube.patch("innodbclusters", spec.name, {"metadata": meta}, spec.namespace)
 

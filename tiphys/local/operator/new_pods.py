@@ -1,4 +1,7 @@
-"""Schedule checks of new server pods. Oracle's operator checks a pod when it appears and then every 30 s."""
+"""Decide when to check whether a new server can join the group.
+
+Oracle's operator checks a server pod when the pod appears, and then every 30 s.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from collections.abc import Callable
 class NewPodChecks:
     """Tracks when each new pod of one cluster was last checked.
 
-    A pod is due every `look_seconds`, as measured by the monotonic clock `now`.
+    A pod is due for a check every `look_seconds`. `now` is a monotonic clock that returns seconds.
     """
 
     def __init__(self, look_seconds: float, now: Callable[[], float] = time.monotonic):

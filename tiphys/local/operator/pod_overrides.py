@@ -17,7 +17,7 @@ PROGRAM = "tiphys-mysql"
 """The executable in the image that serves as both the init process and the entry point."""
 
 USER = 65532
-"""The UID that containers run as. The image maps it to a user name, because socket authentication needs one."""
+"""The UID that containers run as. The image defines a user name for it, which socket authentication requires."""
 
 _ROLES = {"mysql": "server", "operator-backup-job": "backup"}
 """Maps container names to roles, for containers that are not named after their role."""
@@ -29,8 +29,8 @@ _REQUESTS = {
 _DEFAULT_REQUESTS = {"cpu": "50m", "memory": "64Mi"}
 """Default resource requests for container roles not listed in `_REQUESTS`.
 
-A container without requests gets the minimum CPU share on a busy node. In measurements, group members that were starved
-this way lost contact with each other every few seconds.
+On a busy node, a container without requests gets only the minimum CPU share. In our measurements, group members without
+requests lost contact with each other every few seconds.
 """
 
 

@@ -80,7 +80,8 @@ def _metadata(session: Session) -> tuple[ClusterMetadata | None, dict[int, float
     try:
         rows = session.rows(_METADATA)
     except SqlError as error:
-        if error.errno in (1049, 1146):  # ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE
+        # These codes mean that the metadata schema or one of its tables does not exist.
+        if error.errno in (1049, 1146):
             return None, {}
         raise
     by_kind: dict[str, list[tuple[object, ...]]] = {"instance": [], "router": [], "cluster": []}
@@ -107,9 +108,9 @@ class Prober:
     async def ask_all(self, addresses: Mapping[str, str], admin: Account) -> dict[str, View | None]:
         """Query servers concurrently, given their addresses by pod UID. A server that times out maps to None.
 
-        A hung server blocks its thread until the session times out and is not queried again before then. The other
-        servers are not delayed. A hung server is queried less often after each timeout, because every query may leave a
-        stuck connection on the server.
+        Each server is queried in its own thread, so a hung server does not delay the others. A hung server is not
+        queried again until its pending query has timed out. The pause between queries then grows with each timeout,
+        because every query may leave a stuck connection on that server.
         """
         for uid in [uid for uid in self._sessions if uid not in addresses and uid not in self._pending]:
             self._sessions.pop(uid).close()

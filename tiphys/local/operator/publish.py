@@ -17,9 +17,10 @@ from tiphys.local.operator.member import Member, View, condition
 
 
 def membership(member: Member, group: View | None) -> dict[str, Any] | None:
-    """Return a member's membership info without timestamps, or None if the group does not list the server.
+    """Return the data for a pod's membership annotation, without timestamps.
 
-    Nothing is published for a member that is down, so a killed primary keeps its PRIMARY label until it rejoins.
+    Return None if the server is down or the group does not list it. The pod is then left unchanged, so a killed primary
+    keeps its PRIMARY label until it rejoins.
     """
     view = member.view
     peer = next((peer for peer in group.peers if view and peer.uuid == view.uuid), None) if group else None
@@ -64,7 +65,7 @@ async def publish_member(kube: Kube, pod: Mapping[str, Any], member: Member, dia
 
 
 async def publish_creation(kube: Kube, pod: Mapping[str, Any], member: Member, diagnosis: Diagnosis) -> None:
-    """Mark a new server's pod as being set up. The annotation stays until the server is in the cluster metadata."""
+    """Annotate a new server's pod to show that its setup is in progress, until the server is in the metadata."""
     meta = pod["metadata"]
     annotated = names.ANNOTATION_CREATION in (meta.get("annotations") or {})
     registered = member.view is not None and member.view.uuid in {item.uuid for item in diagnosis.registered}

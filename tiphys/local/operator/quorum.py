@@ -1,9 +1,9 @@
 """Force a quorum after a group has lost it, in the same way and with the same risk as Oracle's operator.
 
 On NO_QUORUM, Oracle's operator forces a quorum from the largest remaining partition without comparing GTID sets
-(`repair_cluster` in mysqloperator/controller/innodbcluster/cluster_controller.py, 9.1). Transactions that only the
-other servers had are lost to the group, and those servers cannot rejoin automatically. The repair is triggered by a
-server restart (`on_pod_restarted`) and is skipped while any server's state is unknown (NO_QUORUM_UNCERTAIN).
+(`repair_cluster` in mysqloperator/controller/innodbcluster/cluster_controller.py, 9.1). If a server outside that
+partition has additional transactions, the group loses them and the server cannot rejoin automatically. The repair runs
+when a server restarts (`on_pod_restarted`), unless any server's state is unknown (NO_QUORUM_UNCERTAIN).
 """
 
 from __future__ import annotations

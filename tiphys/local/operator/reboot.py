@@ -1,9 +1,9 @@
 """Decide which server, if any, can safely bootstrap the group.
 
-Two bootstraps would create two groups that both accept writes. The operator therefore bootstraps only if no group can
-be running, and it chooses a server that has every transaction. It first records the choice in the annotation
-`names.ANNOTATION_BOOTSTRAP`, so that after a restart it does not choose a second server while the first is still
-bootstrapping.
+Two bootstraps would create two groups that both accept writes. The operator therefore bootstraps only if it is sure
+that no group is running, and it chooses a server that has every transaction. The choice is recorded in the annotation
+`names.ANNOTATION_BOOTSTRAP` before the bootstrap starts. This keeps a restarted operator from choosing a second server
+while the first is still bootstrapping.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from tiphys.local.operator.member import Member
 
 SILENT_SERVER_TIMEOUT = 120.0
-"""Seconds to wait for stopped servers before rebooting the group with only a majority of the servers."""
+"""Seconds to wait for stopped servers to return. After that, a majority of the servers may reboot the group."""
 
 
 @dataclass(frozen=True)
@@ -68,7 +68,7 @@ def choose_seed(
             return Wait("ordinal 0 is not configured yet")
         if first.view and first.view.empty:
             return StartGroup(first)
-        # The server has data from an earlier cluster. Treat this like an outage and wait for all servers.
+        # The first server has data from an earlier cluster, so wait for all servers as after a complete outage.
     missing = _missing(members, expected)
     unresponsive = [name for name, running in missing if running]
     if unresponsive:

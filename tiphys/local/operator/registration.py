@@ -1,11 +1,13 @@
-"""Register new members in the metadata after a delay, through the server that was primary when they joined.
+"""Add new members to the cluster metadata with the same delay and failure mode as Oracle's operator.
 
-This matches Oracle's operator. MySQL Shell's `add_instance` writes the row 2 to 4 s after the member is ONLINE and its
-pod is Ready. It fails with error 1290 if the primary has changed, and the operator retries a minute later. If the
-unregistered member has become the primary by then, the operator cannot find the cluster ("Metadata for instance ... not
-found"). It then neither rejoins members nor releases deleted pods, and Routers send no clients to that primary, until a
-user makes another member the primary. This was observed with operator 9.1.0-2.2.2 and MySQL 9.7.4, after a rolling
-restart and after a manual switchover.
+MySQL Shell's `add_instance` registers a member 2 to 4 s after the member is ONLINE and its pod is Ready. The row is
+written on the server that was primary when the member joined. If the primary has changed since, the write fails with
+error 1290, and the operator retries a minute later.
+
+If the unregistered member has become the primary by then, the operator cannot find the cluster ("Metadata for instance
+... not found"). Until a user makes another member the primary, the operator does not rejoin members or release deleted
+pods, and Routers send no clients to the unregistered primary. This was observed with operator 9.1.0-2.2.2 and MySQL
+9.7.4, after a rolling restart and after a manual switchover.
 """
 
 from __future__ import annotations
@@ -19,7 +21,7 @@ from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.member import Member
 
 RETRY_SECONDS = 60.0
-"""Delay before a failed registration is retried. The retry succeeds only if the primary is in the metadata."""
+"""Delay before retrying to add a member to the metadata. The retry fails if the primary is itself unregistered."""
 
 
 @dataclass
@@ -62,7 +64,7 @@ class Registrations:
         return any(peer.state == "RECOVERING" or peer.uuid not in registered | overdue for peer in peers)
 
     def joins(self, uuid: str, primary: str | None) -> None:
-        """Record that a server is starting to join while `primary` is the primary."""
+        """Record that a server is starting to join the group, and which server is the primary at that time."""
         self._new_members[uuid] = _Newcomer(primary)
 
     def due(self, members: Sequence[Member], diagnosis: Diagnosis, metadata: ClusterMetadata) -> frozenset[str]:
@@ -85,6 +87,6 @@ class Registrations:
 
 
 def is_blind(diagnosis: Diagnosis) -> bool:
-    """Return whether the operator cannot find the cluster because the primary is missing from the metadata."""
+    """Return whether the primary is missing from the metadata, in which case the operator cannot find the cluster."""
     registered = {item.uuid for item in diagnosis.registered}
     return bool(registered) and diagnosis.primary not in registered

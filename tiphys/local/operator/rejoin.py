@@ -1,12 +1,14 @@
 """Rejoin members one at a time, and recover a minority group that no member can join.
 
-A group counts a joining member toward its majority before the join is complete. If the joiner dies or gives up at that
-point, a one-member group is left with a hidden second member that is unresponsive and cannot be expelled. The group
-still reports ONLINE but accepts no writes. It rejects a forced quorum (error 4118) and rejects the restarted joiner
-because of its "old incarnation" (error 3092 after a minute). This was observed on MySQL 9.7.4, after a drill that
-killed two of three members on a busy machine. The only remedy is to stop the group and bootstrap it again.
+A group counts a joining member toward its majority before the join is complete. If that member dies or gives up while
+joining a one-member group, the group is left with a hidden, unresponsive second member that it cannot expel. The group
+still reports ONLINE but accepts no writes. Forcing a quorum fails with error 4118. When the joining member restarts,
+the group rejects it because of its "old incarnation" (error 3092 after a minute). The only remedy is to stop the group
+and bootstrap it again. This was observed on MySQL 9.7.4, after a drill that killed two of three members on a busy
+machine.
 
-Oracle's operator also rejoins members one at a time, which makes the problem rare, but it cannot recover from it.
+Oracle's operator also rejoins members one at a time, which makes the problem rare. However, that operator cannot
+recover a group in this state.
 """
 
 from __future__ import annotations
@@ -34,9 +36,9 @@ REFUSED_SECONDS = 15.0
 ERROR_SECONDS = 30.0
 """How long the operator waits before acting on a server in the ERROR state.
 
-An expelled server briefly reports ERROR before auto-rejoin starts, and it shuts down after its last attempt
-(exit_state_action). Stopping Group Replication in between would make it leave the group that it is rejoining. Oracle's
-operator does not intervene at all.
+An expelled server briefly reports ERROR before auto-rejoin starts. If the last auto-rejoin attempt fails, the server
+shuts down (`exit_state_action`). The operator waits because stopping Group Replication would abort a rejoin in
+progress. Oracle's operator does not intervene at all.
 """
 LOST_SECONDS = 60.0
 """Timeout after which a server that is unaware of its expulsion is forced to leave the group.
@@ -44,7 +46,7 @@ LOST_SECONDS = 60.0
 A server that can reach the other members learns of its expulsion within seconds and rejoins automatically.
 """
 GAP_SECONDS = 15.0
-"""If a server has not been observed for this long, its time in the current state is counted from zero again."""
+"""Longest gap between two observations of a server. A longer gap resets the timer for the server's current state."""
 STUCK_TEXT = (
     "Restarting the group, because it rejects a member on account of its old incarnation and cannot expel any member"
 )
@@ -87,7 +89,7 @@ class RejoinAttempts:
         return not in_error or self._has_lasted(join.member, ERROR_SECONDS)
 
     def may_leave(self, lost: Lost) -> bool:
-        """Return whether a server has been missing from the member list for so long that it must be forced to leave."""
+        """Return whether a server has been unaware of its expulsion for so long that it must be forced to leave."""
         return self._has_lasted(lost.member, LOST_SECONDS)
 
     def _has_lasted(self, member: Member, seconds: float) -> bool:
@@ -110,7 +112,7 @@ class RejoinAttempts:
             group.join(member.address, admin, recovery, peers, clone)
         except SqlError:
             seconds = self._now() - started
-            # Search only the end of the attempt, because an earlier rejection does not mean that the group is stuck.
+            # Search only the attempt's last log entries. A rejection early in the attempt does not mean a stuck group.
             recent_seconds = min(seconds, REFUSED_SECONDS)
             self.note_failure(
                 member.uid, seconds, any(names_old_incarnation(peer, admin, recent_seconds) for peer in peers)
@@ -135,11 +137,11 @@ class RejoinAttempts:
             failed.refused_since = self._now() - seconds
 
     def is_stuck(self, members: Sequence[Member], diagnosis: Diagnosis, expected: int) -> bool:
-        """Return whether the group must be restarted and can be restarted without losing data.
+        """Return whether the group is stuck and can be restarted without losing data.
 
-        A restart is needed if the group has at most half of the cluster's servers and has been rejecting a server's
-        joins for `STUCK_SECONDS`. A restart is safe if every server responds and none has transactions that the group
-        lacks. The server that bootstraps the new group then has every acknowledged write.
+        The group is stuck if it contains at most half of the cluster's servers and has been rejecting one server's join
+        attempts for `STUCK_SECONDS`. A restart is safe if every server responds and no server has transactions that the
+        group lacks. In that case, the server that bootstraps the new group has every acknowledged write.
         """
         view = diagnosis.group
         if view is None or not _is_minority(diagnosis, expected):

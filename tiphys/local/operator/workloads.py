@@ -32,7 +32,7 @@ def _server_containers(spec: ClusterSpec, pre_stop_seconds: int) -> list[Object]
         "env": _pod_env(),
         "volumeMounts": [
             *_volume_mounts(("rundir", "/var/run/mysqld"), ("datadir", "/var/lib/mysql")),
-            # The sidecar reads the Secret through the API. This mount only makes the pod fail visibly if it is missing.
+            # The sidecar reads this Secret through the API. It is mounted only so that a missing Secret fails the pod.
             {"name": "rootcreds", "mountPath": "/rootcreds", "readOnly": True},
         ],
     }
@@ -121,7 +121,7 @@ def router_deployment(spec: ClusterSpec, replicas: int) -> Object:
             {"name": "mysqlro", "containerPort": names.ROUTER_RO_PORT},
         ],
         # As with Oracle's operator, a Router is ready once it is configured.
-        # A probe of the read-write port would fail during a failover and remove every Router from the Service.
+        # Probing the read-write port instead would remove every Router from the Service during a failover.
         "startupProbe": {
             "exec": {"command": ["test", "-s", names.ROUTER_CONFIG]},
             "periodSeconds": 1,

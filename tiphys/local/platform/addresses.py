@@ -113,7 +113,7 @@ def address_conflicts(settings: Settings) -> list[str]:
             except OSError as error:
                 reason = error.strerror
         if is_ours(settings, host, port):
-            continue  # This process was left behind by a killed supervisor. The next supervisor stops it at startup.
+            continue  # A killed supervisor left this listener running. The next supervisor stops it at startup.
         holder = describe_holder(listener(host, port))
         option = "--webhook-port" if host == "127.0.0.1" else "--network"
         problems.append(

@@ -20,17 +20,17 @@ from tiphys.local.api.errors import AlreadyExists, ApiError
 from tiphys.local.api.registry import by_kind
 from tiphys.local.process.settings import NAMESPACE
 
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the C loader is about ten times faster
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # The C loader is about ten times faster.
 
 APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 FIRST = ("Namespace", "CustomResourceDefinition", "ServiceAccount", "Secret", "ConfigMap", "Role", "ClusterRole")
 LAST = ("CronWorkflow", "EventSource", "Sensor")
 """Kinds that start workflows. They are applied last, after the objects that they refer to."""
 OWNED_BY_PEOPLE = ("ConfigMap", "Secret")
-"""Kinds that users edit at run time, such as the ConfigMap with the drill kill switch.
+"""Kinds whose data users may edit at run time, such as the ConfigMap with the drill kill switch.
 
-A value is overwritten only if it has changed in the manifests since they were last applied. A key that was dropped from
-the manifests is removed only if the user has not changed its value.
+Applying the manifests overwrites a value only if the manifests have changed that value since they were last applied. A
+key that was dropped from the manifests is removed only if the user has not edited its value.
 """
 
 
@@ -115,7 +115,7 @@ async def apply(kube: Kube, objects: list[dict[str, Any]]) -> Applied:
 
 
 async def _apply(kube: Kube, obj: dict[str, Any], summary: Applied) -> list[str]:
-    """Apply one object, and return the list in `summary` to which the caller should add the object's name."""
+    """Apply one object, and return the list in `summary` for the outcome. The caller appends the object's name."""
     kind = by_kind(obj.get("apiVersion", ""), obj["kind"])
     if kind is None:
         raise ManifestError(

@@ -48,7 +48,10 @@ PARTS = (
     Part("engine", "tiphys.local.engine", "workflows"),
     Part("gateway", "tiphys.local.events", "webhooks and sensors"),
 )
-"""All components in startup order. S3 is first, although it needs the API server, because moto starts slowly."""
+"""All components in startup order.
+
+S3 needs the API server but is started before it, because the moto S3 server is slow to start.
+"""
 
 FOUNDATION = ("s3", "apiserver")
 """Components that are stopped last, because pods still use them while shutting down."""

@@ -123,7 +123,7 @@ STAMP = "made-by.json"
 """Name of the marker file that identifies a platform directory."""
 FILE_SYSTEMS_OWN = "lost+found"
 _BEFORE_STAMP = ("run", "platform.json", FILE_SYSTEMS_OWN)
-"""Entries allowed in a platform directory that has no marker file.
+"""Files and directories that may exist in a platform directory before its marker file is written.
 
 They are created by a failed `tiphys up` or by the file system itself.
 """

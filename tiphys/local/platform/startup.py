@@ -191,7 +191,7 @@ async def prepare_api(settings: Settings, kube: Kube, show: Show) -> Applied | N
 
 
 async def _wait_for_leftover_cleanup(settings: Settings) -> None:
-    """Wait until the supervisor has stopped the components left over from a killed supervisor.
+    """Wait until the new supervisor has stopped any components that a killed supervisor left running.
 
     Until then, the old API server may still respond even though it is about to be stopped.
     """

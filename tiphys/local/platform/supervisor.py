@@ -178,7 +178,7 @@ def part_environment(home: Path, downloads: bool = True) -> dict[str, str]:
         **inherited,
         PLATFORM_VARIABLE: str(home),
         "TIPHYS_HOME": str(home),
-        # The default cache path depends on HOME, which is different inside containers.
+        # Pass the cache path explicitly, because its default depends on HOME, which differs inside containers.
         "TIPHYS_CACHE": str(cache_folder()),
         # Set PYTHONPATH, because Tiphys may be running from a source checkout without being installed.
         "PYTHONPATH": os.pathsep.join(dict.fromkeys(path)),

@@ -106,7 +106,7 @@ def send(process: Process, number: signal.Signals) -> None:
     except OSError:
         return
     try:
-        # Check the start time only after opening the pidfd, which stays bound to one process even if the PID is reused.
+        # Check the process's identity only after opening the pidfd, because a pidfd is not affected by PID reuse.
         if is_alive(process):
             signal.pidfd_send_signal(handle, number)
     except (ProcessLookupError, PermissionError):

@@ -22,7 +22,7 @@ from typing import Any
 from tiphys.local.process.settings import PLATFORM_VARIABLE, default_home
 
 _STANDARD_ATTRIBUTES = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
-_PR_SET_PDEATHSIG = 1  # defined in <linux/prctl.h>
+_PR_SET_PDEATHSIG = 1  # This `prctl` option is defined in <linux/prctl.h>.
 _libc = ctypes.CDLL(None, use_errno=True)
 
 

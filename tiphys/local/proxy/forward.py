@@ -24,8 +24,8 @@ class Side(asyncio.BufferedProtocol):
 
     A buffered protocol lets large transfers reuse one buffer instead of allocating an object for each read.
 
-    Data that arrives before the peer is connected is held for it, up to one buffer. Calling `pause_reading` in
-    `connection_made` is not enough, because Python 3.11.2 (Debian 12) starts reading anyway.
+    Up to one buffer of data is stored if it arrives before the peer is connected. Calling `pause_reading` in
+    `connection_made` would not prevent early data, because Python 3.11.2 (Debian 12) starts reading anyway.
     """
 
     def __init__(self) -> None:
@@ -52,7 +52,7 @@ class Side(asyncio.BufferedProtocol):
         if not self._eof:
             self.transport.resume_reading()
         if self._pending:
-            # Write after `resume_reading`, which would otherwise undo a pause caused by this write.
+            # This write may pause reading, so it must come after `resume_reading`, which would undo the pause.
             self.peer.transport.write(self._pending)
             self._pending = b""
 

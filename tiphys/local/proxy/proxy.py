@@ -32,7 +32,7 @@ class ServiceProxy:
             await self._services.synced()
             await self._endpoints.synced()
             log.info("proxy-started", extra={"services": len(self._services.objects)})
-            # Use one worker, because an address can move between Services and its old listener must close first.
+            # Use a single worker, so that an address moving between Services is closed before it is bound again.
             group.create_task(reconcile_loop(self._queue, self._reconcile, workers=1))
 
     def _changed(self, _change: str, obj: dict[str, Any]) -> None:

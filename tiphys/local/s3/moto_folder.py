@@ -36,14 +36,14 @@ DENIED = "<Error><Code>InvalidAccessKeyId</Code><Message>This is not the platfor
 class FileObject(FakeKey):
     """An S3 object whose content is stored in a file instead of in memory."""
 
-    __module__ = FakeKey.__module__  # moto infers a class's AWS service from its module name
+    __module__ = FakeKey.__module__  # moto infers a class's AWS service from its module name.
 
     def __init__(self, bucket: str, name: str, file: Path) -> None:
         status = file.stat()
         try:
             etag = os.getxattr(file, ETAG).decode().strip('"')
         except OSError:
-            # The "-1" suffix of a multipart ETag tells clients that the value is not an MD5 hash.
+            # Generate an ETag with the multipart suffix "-1", so that clients do not treat it as an MD5 hash.
             etag = f"{status.st_mtime_ns:032x}-1"
         super().__init__(name, b"", DEFAULT_ACCOUNT_ID, REGION, etag=etag, version_id="null", bucket_name=bucket)
         self._file = file
@@ -103,7 +103,7 @@ class FolderBackend(S3Backend):
             file = self._file(bucket_name, key_name)
             file.unlink(missing_ok=True)
             with suppress(OSError):
-                # The bucket directory is never removed, because it always contains `UPLOADS`.
+                # Removal stops at the bucket directory, which is never empty because it contains `UPLOADS`.
                 os.removedirs(file.parent)
         return super().delete_object(bucket_name, key_name, *arguments, **options)
 
