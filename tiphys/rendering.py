@@ -107,7 +107,10 @@ class Rendering:
 
     @classmethod
     def of_project(cls, base: Path) -> Rendering:
-        """Render the project for a base folder. Hand-written files there are added to the kustomization unchanged."""
+        """Render the project's files for the folder `base`.
+
+        Hand-written files in that folder are listed in the kustomization, but are not changed.
+        """
         files, objects = {}, {}
         modules = list(built())
         for package, module, manifest in modules:
@@ -188,7 +191,7 @@ def _chart_files(base_objects: list[dict[str, Any]]) -> dict[str, str]:
 
 
 def overlays_of(base: Path) -> dict[str, int]:
-    """Return the total number of objects for each overlay next to a base folder."""
+    """Return the number of objects that each overlay builds. The overlays folder is a sibling of `base`."""
     files = sorted(base.parent.glob(f"overlays/*/{KUSTOMIZATION}"))
     return {path.parent.name: len(kustomize.build(path.parent)) for path in files}
 

@@ -102,7 +102,7 @@ def rights_page(objects: Iterable[Object], overlays: Mapping[str, int]) -> str:
 
     Args:
         objects: The objects in manifests/base.
-        overlays: Total number of objects with each overlay.
+        overlays: The number of objects that each overlay builds, by overlay name.
     """
     manifests = list(objects)
     accounts = sorted(manifest["metadata"]["name"] for manifest in manifests if manifest["kind"] == "ServiceAccount")

@@ -29,7 +29,7 @@ NODE = "TIPHYS_E2E_NODE"
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give these tests a long timeout, because a busy cluster starts pods slowly, and run the install test first."""
+    """Run the install test first, and give all cluster tests a long timeout because pods can be slow to start."""
     for item in items:
         if item.path.parent == Path(__file__).parent:
             item.add_marker(pytest.mark.timeout(TEST_SECONDS))
@@ -183,7 +183,7 @@ def no_operator(real: Real) -> Iterator[None]:
 
 @pytest.fixture
 def cluster(real: Real, run: str, no_operator: None) -> Iterator[str]:
-    """Create an InnoDBCluster that can hold annotations but has no servers."""
+    """Create an InnoDBCluster object without any servers, for tests that only need to annotate it."""
     meta = {"name": run, "namespace": NAMESPACE, "labels": {"tiphys.dev/drills": "allowed"}}
     spec = {"secretName": run, "instances": 3}
     try:

@@ -83,7 +83,7 @@ def test_drain_evicts_skips_or_refuses_each_kind_of_pod(
     namespace: str,
     record_drain: RecordDrain,
 ) -> None:
-    """Pods that would lose data are refused by default, and evicted once the options allow it."""
+    """By default, a drain refuses to evict pods that would lose data. It evicts them if the options allow it."""
     real.apply(
         workload("Deployment", "web", namespace, pod_spec(run, end=1), replicas=3),
         workload("StatefulSet", "queue", namespace, pod_spec(run, end=2), replicas=2),

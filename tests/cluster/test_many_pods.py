@@ -16,7 +16,7 @@ WANTED = int(os.environ.get("TIPHYS_E2E_PODS", "100"))
 AT_ONCE = 12
 """Number of pods started at a time. A busy kubelet times out if it has to start hundreds at once."""
 SLOWEST_SECONDS = 60
-"""Shutdown time of the slowest pod. Oracle's operator gives its servers a preStop hook of one minute."""
+"""Shutdown time of the slowest pod. It matches the one-minute preStop hook that Oracle's operator uses."""
 
 
 def test_full_node_is_drained_and_its_duration_recorded(

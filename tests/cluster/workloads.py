@@ -21,10 +21,10 @@ def pod_spec(
     """Return the spec of a pod that shuts down slowly.
 
     Args:
-        run: Value of RUN_LABEL on the nodes where the pod may run.
+        run: Value of `RUN_LABEL` on the nodes where the pod may run.
         end: Seconds from SIGTERM until the container exits.
         pre_stop: Duration of the preStop hook, in seconds.
-        grace: Termination grace period in seconds, which includes both.
+        grace: Termination grace period in seconds, which includes the preStop hook and `end`.
         empty_dir: Whether to mount an emptyDir volume.
         script: Shell script to run instead of the default.
         more: Additional fields of the spec.

@@ -47,7 +47,7 @@ def payload(*alerts: Object) -> Object:
 
 
 def grafana_payload(*alerts: Object) -> Object:
-    """Return a payload with the fields that Grafana adds, including the text that repeats every alert."""
+    """Return an alert payload with Grafana's extra fields, including `message`, which repeats all alerts as text."""
     links = dict.fromkeys(("silenceURL", "dashboardURL", "panelURL"), "http://grafana.invalid/" + "x" * 150)
     extended = [{**each, **links, "values": {"B": 0.5, "C": None}, "valueString": "[ var='B' ]"} for each in alerts]
     message = "\n".join(json.dumps(each) for each in extended)

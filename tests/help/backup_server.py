@@ -50,7 +50,10 @@ _cluster_numbers = count()
 
 @pytest.fixture(scope="module", name="server")
 def standalone_server(second_server: Server) -> Server:
-    """The shared standalone server, emptied. Importing this fixture overrides `server` in a module."""
+    """The shared standalone server, reset to an empty state.
+
+    A test module that imports this fixture gets it in place of the usual `server` fixture.
+    """
     assert second_server.address == STANDALONE
     as_new(second_server)
     with session(STANDALONE, 3306, ROOT) as connection:

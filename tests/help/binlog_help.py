@@ -146,7 +146,10 @@ def assert_holds_once(archive, executed):
 
 
 def purge(server):
-    """Purge all transactions from a server's binary log. This waits for any archiver's dump thread to exit."""
+    """Purge all transactions from a server's binary log.
+
+    The purge is repeated until it succeeds, because an archiver's binlog dump thread may still be reading an old file.
+    """
     sql(server, "FLUSH BINARY LOGS")
     newest = sql(server, "SHOW BINARY LOGS")[-1][0]
     eventually(lambda: len(sql(server, f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")) == 1)

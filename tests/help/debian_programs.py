@@ -65,8 +65,8 @@ def _install(program: str, target: Path) -> None:
 def _relocate_templates(binary: Path) -> bool:
     """Patch an Alertmanager binary to read its templates relative to the working directory.
 
-    Debian's build has no option for the template path, so the path is overwritten with a relative one of the same
-    length. Return False if the binary does not contain the path, which means that it is another program.
+    Debian's build has no option for the template path, so the absolute path in the binary is overwritten with a
+    relative path of the same length. Return False if the binary does not contain that path and so is not Alertmanager.
     """
     absolute, relative = b"/usr/share/prometheus/alertmanager", b"usr/share/prometheus//alertmanager"
     content = binary.read_bytes()

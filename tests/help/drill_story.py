@@ -136,9 +136,9 @@ _READS = [_read(number) for number in range(1250)]
 
 
 def verified(of: Measurement, *, lose: set[tuple[int, int]] = frozenset(), on: str = "") -> Verification:  # type: ignore[assignment]
-    """Return a verification result in which the writes in `lose` are missing.
+    """Return a verification result that reports the writes in `lose` as missing.
 
-    They are missing on the pod `on`, or on all pods if `on` is empty.
+    If `on` is a pod name, the writes are missing only on that pod. Otherwise, they are missing on all pods.
     """
     written = of.writes(Outcome.ACKNOWLEDGED)
     found = {pod: written - (lose if on in ("", pod) else set()) for pod in PODS.values()}

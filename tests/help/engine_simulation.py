@@ -1,4 +1,4 @@
-"""Run a workflow on the engine's core alone, with scripted pods and a simulated clock."""
+"""Runs a workflow on the local engine's core logic, with scripted pods, a simulated clock and no API server."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class End:
 
 
 Script = Callable[[str, Json], End | None]
-"""Takes a node name and its pod, and returns the pod's result, or None to keep it running."""
+"""A callback that takes a node's name and pod. It returns the pod's result, or None to keep the pod running."""
 
 
 class World:

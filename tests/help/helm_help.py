@@ -29,7 +29,10 @@ class Helm:
     def run(
         self, *words: str | Path, values: Object | str = "", kubeconfig: Path | None = None, ok: bool = True
     ) -> str:
-        """Return Helm's output, or its errors if it is expected to fail. `values` can be the text of a values file."""
+        """Run Helm and return its output, or its error output if a failure is expected.
+
+        `values` is either a mapping or the text of a values file.
+        """
         environment = {"PATH": os.defpath, "HOME": str(self.home), "KUBECONFIG": str(kubeconfig or self.home / "none")}
         done = subprocess.run(
             [self.program, *words, *(["--values", "-"] if values else [])],

@@ -1,4 +1,4 @@
-"""Builds the evidence of incident-report from the recordings in tests/data/incidents."""
+"""Builds the input for `incident-report` from the recordings in tests/data/incidents."""
 
 from __future__ import annotations
 
@@ -54,9 +54,10 @@ def event(pod: str, reason: str, message: str, at: datetime, kind: str = "Pod", 
 
 
 def oracle(name: str, seconds: float, online: Sequence[str], *, lock: bool = False) -> Evidence:
-    """Return the evidence from the first `seconds` of a recording of Oracle's operator.
+    """Return incident evidence from the first `seconds` of a recorded fault under Oracle's operator.
 
-    With `lock`, the drill's cluster lock is included. Without it, the fault looks like a real failure.
+    If `lock` is set, the evidence includes the lock that a drill holds on the cluster. Otherwise, the fault looks like
+    a real failure instead of a drill.
     """
     changes = [change for change in _load("oracle")[name] if change["t"] <= seconds]
     start = datetime(2026, 12, 18, tzinfo=UTC)

@@ -1,4 +1,4 @@
-"""A loopback receiver for notifications, and Workflows as Argo reports them."""
+"""A local HTTP receiver for notifications, and builders of sample Workflows with an Argo status."""
 
 from __future__ import annotations
 

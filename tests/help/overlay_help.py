@@ -1,4 +1,4 @@
-"""The manifests folder, and an index of objects by group, kind and name."""
+"""The path of the manifests folder, and a helper that indexes objects by group, kind and name."""
 
 from __future__ import annotations
 

@@ -39,7 +39,7 @@ def program_on_path(folder: Path, name: str, says: str) -> None:
 def is_ours(what: str, *, until_exit: bool = False) -> bool:
     """Reserve the name `what` for this process. Return False if it is already reserved on this machine.
 
-    Checking that an address can be bound would not be enough. The address is also unbound while another test's server
+    Tests reserve addresses this way instead of trying to bind them. Another test's address looks free while its server
     is starting or restarting.
     """
     with socket.socket(socket.AF_UNIX) as mark:
@@ -64,7 +64,8 @@ def own_subnet(network: int) -> str:
 
 @functools.cache
 def _subnet_number() -> int:
-    # Avoid the subnets that a developer's platform may use: those from 1 up for nodes, and 200 for Services.
+    # Avoid the subnets that a developer's own platform may use.
+    # A platform numbers its node subnets from 1, and uses subnet 200 for Services.
     for number in random.sample(range(20, 190), 170):
         if is_ours(f"subnet-{number}", until_exit=True):
             return number
@@ -72,7 +73,7 @@ def _subnet_number() -> int:
 
 
 def free_network() -> int:
-    """Reserve a network number on which no platform runs."""
+    """Reserve and return a number N for which no local platform uses the network 127.N.0.0/16."""
     for number in random.sample(NETWORKS, len(NETWORKS)):
         if is_ours(f"network-{number}") and is_free(f"127.{number}.0.1", 6443) and is_free(f"127.{number}.0.2", 7070):
             return number

@@ -1,8 +1,8 @@
 """Runs random statements on a server, and records each transaction that they commit.
 
-Running the statements again on another server has the same effect as replaying their row events, even if some
-transactions are skipped. To ensure this, the statements select rows by key, list all columns, and never copy values
-between rows. The manual lists the kinds of statement for which the two results can differ.
+Running the recorded statements on another server must have the same effect as replaying their row events, even if some
+transactions are skipped. The statements therefore select rows by key, list all columns, and never copy values between
+rows. The manual lists the kinds of statement for which SQL and row events can give different results.
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ SESSION_SETTINGS = (
 
 @dataclass
 class Committed:
-    """The statements of one committed transaction. If `gtids` is empty, they only change a session setting."""
+    """The statements of one committed transaction.
+
+    An entry with empty `gtids` is not a transaction, but a change to a session setting.
+    """
 
     statements: list[str]
     gtids: GtidSet
@@ -135,7 +138,8 @@ class RandomHistory:
                 f"RENAME COLUMN {column} TO {new}",
             ]
         )
-        # Never skip a rename. Row events would still replay, but later statements would refer to a missing column.
+        # Mark a column rename as not skippable.
+        # Without the rename, later row events would still apply, but their SQL would refer to a missing column.
         self._run(f"ALTER TABLE {table} {clause}", skippable="RENAME" not in clause)
 
     def change_index(self):

@@ -1,4 +1,4 @@
-"""Random valid DDL for objects that a server stores but that are hard to recreate from a dump.
+"""Generates random, valid DDL for database objects that are hard to recreate from a dump.
 
 Random column types and values are in `random_tables`.
 """

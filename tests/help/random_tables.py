@@ -54,7 +54,7 @@ class Kind:
         values: Strategy for SQL literals.
         key: Format string for the column in an index definition, or empty if the type cannot be indexed.
         whole: Whether it is an integer type, which MySQL can partition by.
-        extra: Format string for a second expression to compare, if different values can have the same text.
+        extra: Format string for an additional expression to compare, for types whose distinct values can print alike.
     """
 
     sql: str
@@ -140,7 +140,7 @@ DOUBLE_BYTES = [b"\\", b"~", b"\x81\xad", b"\x81\x5f", b"\xf0\x40", b"\x87\x90",
 
 
 def texts_in(charset: str) -> st.SearchStrategy[str]:
-    """Values for a text column: encoded Unicode text, and raw bytes that may have no Unicode equivalent."""
+    """Return a strategy for text column values: encoded Unicode text, or raw bytes that may not map to Unicode."""
     narrow = "utf-8" if charset.startswith("utf8") else charset if charset in SAME else "latin-1"
     encoding = WIDE.get(charset, narrow)
     encoded = TEXTS.map(lambda text: hexed(text.encode(encoding, "replace")))

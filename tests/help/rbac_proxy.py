@@ -1,7 +1,7 @@
-"""Enforces RBAC in front of the local API server, which allows every request.
+"""A proxy that enforces RBAC for the local API server, which itself allows every request.
 
-The proxy reads the rules from the given manifests. It answers forbidden requests with status 403, and
-SelfSubjectAccessReviews from the same rules.
+The proxy reads the RBAC rules from the given manifests. It responds to forbidden requests with status 403, and uses the
+same rules to answer SelfSubjectAccessReviews.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Fixtures for tests that recover the archive of the shared server into a second one."""
+"""Fixtures for tests that recover the shared MySQL server's binlog archive into a second server."""
 
 from contextlib import contextmanager
 

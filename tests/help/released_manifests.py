@@ -22,7 +22,7 @@ RECORDS = "tests/data/released-manifests.txt"
 
 
 class ReleaseError(Exception):
-    """The manifests do not agree with the record of releases."""
+    """The manifests do not match the digest recorded for this version, or no digest is recorded."""
 
 
 def current_version(project: Path) -> str:

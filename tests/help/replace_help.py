@@ -85,7 +85,10 @@ def leftovers(connection: Any) -> list[str]:
 
 @contextmanager
 def before_each_change(action: Callable[[str], None]) -> Iterator[None]:
-    """Call `action` before each write statement of a restore. Once it raises `Killed`, no more statements are sent."""
+    """Call `action` before each write statement of a restore.
+
+    After `action` has raised `Killed`, the restore cannot send any more statements.
+    """
     send = driver.Connection.cmd_query
     lock = threading.Lock()
     dead = threading.Event()

@@ -25,5 +25,6 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     try:
         state.teardown_exact(module.parent)  # type: ignore[arg-type]
     except (Exception, pytest.fail.Exception):
-        # Only print the error, so that the first attempt's teardown cannot fail the retry. All finalizers have run.
+        # Print the error instead of raising it, so that a failed teardown of the first attempt does not fail the retry.
+        # pytest runs all finalizers before it raises, so no cleanup is skipped.
         traceback.print_exc(file=sys.stderr)

@@ -276,7 +276,7 @@ class Server:
 
 
 def bucket_of(environment: dict[str, str], connections: int = 16) -> Bucket:
-    """Return the bucket that the variables configure, as `Bucket.from_environment` does."""
+    """Return the bucket that the variables in `environment` configure, like `Bucket.from_environment`."""
     settings = Settings.read(environment)
     return Bucket(settings.client(connections), settings.bucket, write=settings.write, checksum=settings.checksum)
 

@@ -22,9 +22,9 @@ def event(kind, body):
 
 
 class GeneratedArchive:
-    """A synthetic binlog archive, in which file (piece) N contains transaction N + 1.
+    """A synthetic binlog archive, in which archive file N contains only the transaction with GTID number N + 1.
 
-    The events are valid enough for the binlog reader, but not for a real server.
+    The Tiphys binlog reader can parse the events, but a real server could not apply them.
     """
 
     def __init__(self, bucket, keyring=None, first=0, interval=timedelta(seconds=4)):
@@ -60,7 +60,10 @@ class GeneratedArchive:
         return self
 
     def back_up(self, number):
-        """Store a backup manifest whose GTID set ends with archive file `number`, and return the backup's name."""
+        """Store the manifest of a backup that includes all transactions through archive file `number`.
+
+        Return the backup's name.
+        """
         cluster, time = self.cluster, self.archive.piece(number).newest
         name, gtids = f"{cluster}-{time:%Y%m%d-%H%M%S}", str(self.gtids(0, number))
         source = {"cluster": cluster, "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}

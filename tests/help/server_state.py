@@ -83,7 +83,8 @@ def read_state(host: str, user: str, password: str) -> State:
             if kind == "tables" and attributes["table_type"] == "BASE TABLE":
                 state["rows", *name] = _read_rows(cursor, quote(*name))
             elif kind == "columns" and ("views", *name[:2]) in state:
-                # Skip two view column attributes that an ALTER of a base table recomputes in its own SQL mode.
+                # Ignore the nullability and default of a view's columns.
+                # An ALTER of a base table recomputes these view attributes, using that statement's SQL mode.
                 del attributes["is_nullable"], attributes["column_default"]
         return state
 
@@ -110,7 +111,7 @@ def _read_rows(cursor: Any, table: str) -> dict[str, Any]:
 
 
 def as_restored(source: State) -> State:
-    """Return a server state adjusted for the changes that a correct restore makes."""
+    """Return the state that a server should have after a correct restore of `source`."""
     state = {key: dict(row) for key, row in source.items()}
     for row in state.values():
         if expression := row.get("partition_expression"):

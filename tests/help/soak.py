@@ -9,5 +9,5 @@ import pytest
 
 
 def soak_but(kept: Iterable[Any], values: Iterable[Any]) -> list[Any]:
-    """Return `values` as pytest parameters. Values that are not in `kept` are marked `soak`."""
+    """Return `values` as pytest parameters. Values that are not in `kept` get the `soak` marker."""
     return [value if value in kept else pytest.param(value, marks=pytest.mark.soak) for value in values]

@@ -33,7 +33,10 @@ def live_cluster(name, created, addresses, bucket):
 
 
 def run_undo(source, gtids, *, apply=True, workflow=None, **options):
-    """Run an undo and return its result. The added attribute `listed` maps (table, key) to each conflict's reason."""
+    """Run an undo and return its result.
+
+    The result gets an extra attribute, `listed`, which maps the (table, key) of each conflicting row to the reason.
+    """
     created = source.resource["metadata"]["creationTimestamp"]
     cluster = live_cluster(source.name, created, source.addresses, source.bucket)
     with tempfile.TemporaryDirectory() as folder:

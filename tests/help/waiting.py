@@ -34,7 +34,7 @@ async def eventually_async(check, what="the condition", seconds=TIMEOUT_SECONDS,
 
 
 class FastClock(Clock):
-    """A polling clock that skips each sleep and advances by the skipped time instead."""
+    """A clock for polling loops. Its `sleep` advances the time immediately instead of waiting."""
 
     def __init__(self):
         self.skipped = 0.0

@@ -21,9 +21,9 @@ FOLDER = "../../charts/tiphys"
 """Location of the chart, relative to manifests/base."""
 OBJECTS = "objects"
 SHARED_EVENTS = "shared-events"
-"""Chart folder that is used instead of `events` if the event bus is shared.
+"""Name of the chart folder with the Argo Events objects for a shared event bus. It replaces the folder `events`.
 
-Each of the other folders is named after a part of Tiphys.
+The chart's other object folders are named after the installable parts of Tiphys.
 """
 NAMESPACE = "@NAMESPACE@"
 WEBHOOK = "tiphys-webhook"
@@ -54,11 +54,12 @@ def _path(folder: str, manifest: Object) -> str:
 def _on_shared_bus(objects: list[Object]) -> list[Object]:
     """Return the Argo Events objects that the installer would create for a shared event bus."""
     events = [manifest for manifest in objects if parts.part_of(manifest) == parts.EVENTS]
-    # The installer validates the event bus namespace, so pass a valid name and replace it afterwards.
+    # `move_to_shared_bus` would reject `@EVENTS_NAMESPACE@` as a namespace name.
+    # Pass a valid dummy name, and replace it with the placeholder afterwards.
     text = json.dumps(shared_bus.move_to_shared_bus(events, NAMESPACE, "events-namespace-placeholder"))
     text = text.replace("events-namespace-placeholder", "@EVENTS_NAMESPACE@")
     text = text.replace(shared_bus.shared_name(WEBHOOK, NAMESPACE), SECRETS[WEBHOOK])
-    # Object names get their own placeholder, because they contain a shortened form of a long namespace name.
+    # Object names need their own namespace placeholder, because long namespace names are shortened in them.
     text = text.replace(f"-{NAMESPACE}-", "-@TEAM@-")
     return list(json.loads(text))
 
@@ -79,8 +80,8 @@ def _metadata() -> Object:
 def _with_placeholders(node: Any, key: str = "") -> Any:
     """Return a copy with placeholders for the step image and the Secret names."""
     if isinstance(node, dict) and node.get("resources") == ["secrets"] and node.get("resourceNames") == [NOTIFY_SECRET]:
-        # Replace this Secret's name only in RBAC rules, because a ServiceAccount and a Role have the same name.
-        # The notification step reads the actual Secret name from tiphys-settings.
+        # Replace the notification Secret's name only in RBAC rules, because a ServiceAccount and a Role use that name.
+        # The notification step needs no placeholder, because it reads the Secret's name from tiphys-settings.
         return {**node, "resourceNames": ["@NOTIFY_SECRET@"]}
     if isinstance(node, dict):
         return {name: _with_placeholders(child, name) for name, child in node.items()}

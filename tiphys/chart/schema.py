@@ -39,7 +39,7 @@ _SETTING_RULES: dict[str, Object] = {
 
 
 def values_schema(objects: list[Object]) -> Object:
-    """Return the schema. It allows the settings that `objects` define or refer to."""
+    """Return the JSON schema of the chart's values. It allows every setting that `objects` define or refer to."""
     settings = sorted({*_setting_keys(objects), *OPTIONAL_SETTINGS, KILL_SWITCH})
     values = {
         "image": _fields(
@@ -84,7 +84,8 @@ def values_schema(objects: list[Object]) -> Object:
         "global": {"type": "object"},
         "enabled": _BOOLEAN,
     }
-    # In Helm, setting a value to null removes its default. Require the values that the templates need.
+    # Mark the values that the templates need as required.
+    # Defaults are not enough, because a Helm user can remove a default by setting the value to null.
     for name in ("image", "s3", "backupKey"):
         values[name]["required"] = ["repository" if name == "image" else "existingSecret"]
     required = ["image", "s3", "backupKey", "artifactRepository", "argo", "nodePermissions", "events", "serviceAccount"]

@@ -169,7 +169,8 @@ def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog) -> dict[str, 
     try:
         clusters = clusters_with_declared(cluster)
     except NotFound:
-        # The operator is not installed in this Kubernetes cluster, but the bucket may have backups from another.
+        # The MySQL operator is not installed here.
+        # Continue anyway, because the bucket may contain backups from another Kubernetes cluster.
         clusters = []
     return decisions(catalog, clusters, cluster.namespace, active_leases(bucket, catalog.at)[0])
 

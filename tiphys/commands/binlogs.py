@@ -105,9 +105,9 @@ def list_transactions(
 ) -> None:
     """List transactions, to find the GTID of a mistake.
 
-    The whole period is always searched. If more than --limit transactions match, the largest and the unusual ones of
-    each kind and table are shown, and the rest are counted. Exits with 1 if part of the archive is damaged, or if --key
-    cannot be compared with some rows.
+    The whole period is always searched. If more than --limit transactions match, the command shows the largest and any
+    unusual transactions for each table and kind of change, and only counts the rest. Exits with 1 if part of the
+    archive is damaged, or if --key cannot be compared with some rows.
     """
     from tiphys.binlogs.filters import parse_kinds
     from tiphys.binlogs.listing import list_document, list_lines, restore_lines
@@ -127,7 +127,7 @@ def list_transactions(
         shortlist = Shortlist(limit, window.focus, tables, parse_kinds(kinds), unusual)
 
         def add_if_key_matches(summary: Summary) -> None:
-            # TRUNCATE and DROP match every key, because they remove all rows without logging row events.
+            # TRUNCATE and DROP match any `--key`, because they remove all rows without logging row events.
             emptied = {change for change in summary.changes if change.kind in ("truncate", "drop") and summary.damaged}
             shortlist.add(summary, rows.hits | emptied)
 

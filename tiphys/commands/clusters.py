@@ -28,7 +28,7 @@ def clusters(cluster: Cluster, everywhere: bool, as_json: bool, endpoint: str | 
     from tiphys.fleet.table import lines, wrapped
 
     now = datetime.now(UTC)
-    # Disable garbage collection to save time. The S3 clients mostly allocate long-lived objects.
+    # Disable garbage collection to save time, since most objects that the S3 clients allocate are long-lived.
     gc.disable()
     try:
         rows, notes = survey(cluster, now, everywhere=everywhere, endpoint=endpoint)

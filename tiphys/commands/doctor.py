@@ -120,7 +120,8 @@ def _examine(
         host=options.host or pack.EXAMPLE_HOST,
         allow=options.allow or (pack.EXAMPLE_RANGE,),
         repository=options.repository or pack.EXAMPLE_REPOSITORY,
-        # Fall back to the installed objects' ID, because Helm and Kustomize installations have no saved options.
+        # If no instance ID was saved, use the ID on the installed objects.
+        # Helm and Kustomize installations have no saved options.
         instance_id=instance.choose(requested.instance_id, options.instance_id or instance.id_of(found.objects)),
     )
     objects = pack.load(options, kube.namespace).objects

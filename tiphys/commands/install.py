@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from tiphys.install.selection import Selection
 
 WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
-"""Names of the doctor checks that must pass for an install to become ready."""
+"""Names of the doctor checks whose failure means that the installed objects can never become ready."""
 
 
 @click.command()
@@ -158,8 +158,8 @@ def install(
         _preview(install_plan, diff=diff)
         return
     checks_image = then_wait and not skip_checks
-    # An upgrade to a step image that cannot start would stop the backups.
-    # If the namespace already exists, check the image before installing.
+    # Check the step image before installing, because an upgrade to an image that cannot start would stop the backups.
+    # The image check needs a pod, so it is postponed if the namespace does not exist yet.
     had_namespace = plan.has_namespace(kube)
     if checks_image and had_namespace:
         _check_image(kube, objects, "nothing was installed", ", or install now with --no-wait")

@@ -60,15 +60,19 @@ def part_options(function: Callable[..., Any]) -> Callable[..., Any]:
         click.option(
             "--node-permissions/--no-node-permissions",
             default=None,
-            help="Include the cluster-wide permissions that drain drills need. [default: unchanged; a cluster's first "
-            "installation gets them unless you select parts]",
+            help="Include the cluster-wide permissions that drain drills need. [default: unchanged; included in a "
+            "cluster's first installation unless you select parts]",
         ),
         click.option(
             "--events/--no-events",
             default=None,
             help="Include the webhook and the calendar, which need Argo Events. [default: unchanged, or yes]",
         ),
-        click.option("--kit", is_flag=True, help="Select only the team kit, without events or new node permissions."),
+        click.option(
+            "--kit",
+            is_flag=True,
+            help="Select only the team kit (templates and schedules), without events or new node permissions.",
+        ),
     ):
         function = option(function)
     return function

@@ -33,7 +33,8 @@ def render(only_check: bool, out: Path) -> None:
     if only_check:
         problems += rendering.differences()
     else:
-        # Render again after a change, because docs/rights.md is generated from the overlays on disk.
+        # If any file changed, render a second time.
+        # docs/rights.md is generated from the overlays on disk, which the first pass may have updated.
         if written := rendering.write():
             written = sorted({*written, *Rendering.of_project(rendering.base).write()})
         click.echo(f"{len(rendering.files)} files in {rendering.base}: {len(written)} changed")

@@ -25,7 +25,7 @@ replicaset_log = logging.getLogger("tiphys.local.controllers.replicaset")
 def shared_context(
     current: _Function, self: Any, kube: Kube, clusters: Any, pods: Any, threads: Any, pace: Any
 ) -> None:
-    """Accept `pre_stop_seconds` in place of a `Pace`."""
+    """Convert the former `pre_stop_seconds` argument to the `Pace` object that the current API expects."""
     if isinstance(pace, int):
         pace = replace(PACES["quick"], pre_stop_seconds=pace)
     current(self, kube, clusters, pods, threads, pace)
@@ -44,7 +44,7 @@ def cluster_parts(controller: Any) -> Any:
 
 
 def backup_pod(obj: _Object, spec: Any, cluster: _Object) -> dict[str, Any]:
-    """Return the pod of a MySQLBackup's Job as a standalone Pod that the MySQLBackup owns."""
+    """Return a standalone Pod that runs a MySQLBackup, built from the pod template of the backup's Job."""
     job = backups.backup_job(obj, spec, cluster)
     template = job["spec"]["template"]
     metadata = {**job["metadata"], **template["metadata"]}
@@ -55,7 +55,7 @@ def backup_pod(obj: _Object, spec: Any, cluster: _Object) -> dict[str, Any]:
 def create_metadata(
     current: _Function, first: Any, admin: Any, cluster_name: str, group_name: str, accounts: Any
 ) -> None:
-    """Accept the primary's address in place of an `Instance`."""
+    """Convert the former argument, the primary's address, to the `Instance` object that the current API expects."""
     if isinstance(first, str):
         with Session(admin.user, admin.password, address=first, read_seconds=30) as session:
             [(uuid, host)] = session.rows("SELECT @@server_uuid, @@hostname")
@@ -79,7 +79,7 @@ def membership(current: _Function, member: Any, diagnosis: Any, old: _Object) ->
 
 
 async def publish_member(current: _Function, kube: Kube, pod: _Object, member: Any, diagnosis: Any) -> str | None:
-    """Publish a member's state. Return its status if its ID, status or role changed, and None otherwise."""
+    """Publish a member's state. Return the new status if the member's ID, status or role changed, or else None."""
     annotations = pod["metadata"].get("annotations") or {}
     old = json.loads(annotations.get(names.ANNOTATION_MEMBERSHIP) or "{}")
     new = publish.membership(member, diagnosis.group)

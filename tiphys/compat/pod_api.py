@@ -16,7 +16,10 @@ from tiphys.local.containers.helper import PATIENCE_SECONDS, PodsKube, connect
 
 
 class Api(PodsKube):
-    """The current client with the old methods, which raise `HTTPError` if the API server rejects a request."""
+    """The current Kubernetes client, extended with the methods of the earlier API.
+
+    These methods raise `HTTPError` if the API server rejects a request.
+    """
 
     def __init__(self, home: Path | None, namespace: str) -> None:
         super().__init__(connect(home, namespace)._connection, namespace)
@@ -37,7 +40,7 @@ class Api(PodsKube):
         raise OSError(f"The API server is unreachable: {reason}")
 
     def get(self, prefix: str, plural: str, name: str | None = None) -> Object:  # type: ignore[override]
-        """Return an object. A call with two arguments is passed to the current `get(resource, name)` method."""
+        """Return a Kubernetes object. Both `get(prefix, plural, name)` and the newer `get(resource, name)` work."""
         if name is None:
             return super().get(prefix, plural)
         return self.call("GET", f"{prefix}/namespaces/{self.namespace}/{plural}/{name}")

@@ -107,7 +107,7 @@ class Runs:
         events = []
         for row in rows(run):
             if row.pod and row.phase == "Running":
-                with suppress(ToolError, HTTPError, OSError):  # The pod is still starting or has been deleted.
+                with suppress(ToolError, HTTPError, OSError):  # The pod may be starting or already deleted.
                     for line in self._cluster.pod_log(row.pod, tail=20):
                         with suppress(ValueError, KeyError, TypeError):
                             events.append(json.loads(line)["event"])

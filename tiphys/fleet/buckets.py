@@ -21,7 +21,7 @@ from tiphys.runs.errors import ToolError
 from tiphys.runs.s3 import open_bucket
 
 CONNECTIONS = 64
-"""Connection pool size of an S3 client. It covers both the threads that read clusters and those that read manifests."""
+"""Connection pool size of an S3 client. The threads that read clusters and manifests all share this pool."""
 
 _T = TypeVar("_T")
 
@@ -44,14 +44,18 @@ class Buckets:
         client = self._clients.get(root, lambda: self._opened.enter_context(closing(_new_client(root))))
         bucket = self._opened.enter_context(open_bucket(settings, client))
         older = bucket.unprefixed
-        # If no Tiphys data is outside the key prefix, search only under it, which saves five requests per cluster.
+        # If the bucket has no Tiphys data outside the configured key prefix, search only under the prefix.
+        # This saves five requests per cluster.
         if older is not None and not self._unprefixed.get(root, lambda: _may_have_data(older)):
             return bucket.own
         return bucket
 
 
 class _Once(Generic[_T]):
-    """A thread-safe cache that computes one value per `Settings`. Other callers wait for the same value or error."""
+    """A thread-safe cache that computes one value per `Settings`.
+
+    Concurrent callers wait for the first caller's computation, and receive its result or its exception.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -76,7 +80,8 @@ def _may_have_data(root: Bucket) -> bool:
     try:
         return bool({FOLDER, VERIFICATIONS, BINLOGS, HISTORY} & set(root.folders("")))
     except ObjectUnreadable:
-        # Assume that there is data. An S3 policy may allow listing the folders but not the bucket's root.
+        # The bucket's root cannot be listed, so assume that it contains Tiphys data.
+        # An S3 policy may still allow listing the folders below the root.
         return True
 
 

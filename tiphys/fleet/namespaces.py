@@ -32,7 +32,7 @@ def list_clusters(cluster: Cluster) -> list[Object] | str:
     try:
         return cluster.list("innodbclusters")
     except NotFound:
-        return []  # The operator is not installed.
+        return []  # The MySQL operator's CRD is not installed, so there are no clusters.
     except (Forbidden, Busy) as error:
         return error.message
 
@@ -41,8 +41,8 @@ def find_namespaces(cluster: Cluster) -> tuple[dict[str, list[Object] | None], l
     """Find the namespaces that may contain clusters.
 
     Returns:
-        The clusters of each namespace (None if they have not been listed), and notes about clusters that may be
-        missing.
+        A mapping from each namespace to its InnoDBClusters (None if they have not been listed yet), and notes that
+        explain why the result may be incomplete.
     """
     found: dict[str, list[Object]] = {}
     try:

@@ -10,7 +10,7 @@ from steps.binlogs.spans import Span
 from steps.health.finding import UNKNOWN
 
 MISSING = "missing"
-"""Health status for a cluster that is declared but does not exist."""
+"""Health status of a cluster that is listed in the tiphys-clusters ConfigMap but has no InnoDBCluster."""
 
 
 @dataclass(frozen=True)
@@ -24,7 +24,7 @@ class Result:
 
 @dataclass
 class Row:
-    """One cluster, or a whole namespace that could not be read, in which case `cluster` is empty.
+    """A table row for one cluster, or for a whole namespace that could not be read (`cluster` is then empty).
 
     Attributes:
         unknown: Names of the fields that could not be read. In any other field, None means that nothing was found.

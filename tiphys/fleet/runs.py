@@ -17,8 +17,8 @@ SELECTORS = (
 )
 """Label selectors for the runs of health checks and drills.
 
-Runs started from the Argo UI have no template label, so they cannot be selected by template. The second selector
-therefore matches all runs except those of the most frequent unrelated templates.
+Runs started from the Argo UI have no template label, so they cannot be selected by template. To include them, the
+second selector matches all unscheduled runs, except those of the unrelated templates that run most often.
 """
 
 CHECK_EXPIRES = timedelta(hours=3)
@@ -59,7 +59,8 @@ def _operator_status(cluster: Object) -> tuple[str, str]:
         return WARNING, "it is being deleted"
     status = (cluster.get("status") or {}).get("cluster") or {}
     state, online, wanted = status.get("status"), status.get("onlineInstances", 0), cluster["spec"].get("instances", 1)
-    # Accept ONLINE_PARTIAL if all members are online, because the operator keeps reporting it after a scale-down.
+    # Treat ONLINE_PARTIAL as healthy if all members are online.
+    # The operator keeps reporting this status after a scale-down.
     if not state or state == "ONLINE" or (state == "ONLINE_PARTIAL" and online >= wanted):
         return OK, ""
     severity = WARNING if state.startswith("ONLINE") or state in ("PENDING", "INITIALIZING") else CRITICAL

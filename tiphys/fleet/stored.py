@@ -1,7 +1,8 @@
 """Finds a cluster's last backup, verification and drill, and its recoverable period, with few S3 requests.
 
-The full catalog costs one request for each backup in the bucket. A backup's name contains its cluster and time, so only
-a few manifests are needed here. They must still be read, because another namespace can use the same cluster name.
+Reading the full backup catalog would cost one request per backup in the bucket. Instead, this module selects a few
+backups by name, because a backup's name contains its cluster and start time. It then reads only their manifests, which
+show the namespace. The name alone is not enough, because clusters in different namespaces can have the same name.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from steps.s3.retry import ObjectUnreadable
 from tiphys.fleet.row import Result
 
 HISTORY = "history"
-"""S3 folder of the drill history. It is not imported from `steps.game_day.history`, which is slow to load."""
+"""S3 folder of the drill history. The value is copied from `steps.game_day.history`, which is slow to import."""
 
 
 class Manifests:
@@ -107,10 +108,10 @@ class StoredCluster:
             raise StepError(f"the drill record {key} is damaged") from error
 
     def _span(self, extent: Extent) -> Span | None:
-        """Return the latest recoverable period of a binlog history, or None if it has none.
+        """Return the latest period to which a binlog history allows point-in-time recovery, or None if there is none.
 
-        To save requests, the search starts with the backups made around the start of the history. It stops at the first
-        backup that can be recovered to the end of the history.
+        To save requests, the search begins with the backups taken around the start of the history. It stops as soon as
+        it finds a backup from which the binlogs can be replayed to the end of the history.
         """
         position = bisect_left(self._names, f"{self._cluster}-{extent.begin.astimezone(UTC):%Y%m%d-%H%M%S}")
         backups = []
@@ -143,7 +144,8 @@ class StoredCluster:
             if backup.namespace == self._namespace:
                 yield backup
             else:
-                # This backup is from another namespace. More may follow, so prefetch the next manifests.
+                # This backup belongs to a cluster with the same name in another namespace.
+                # The next backups may have to be skipped too, so prefetch their manifests in parallel.
                 for following in names[index + 1 : index + CONCURRENCY]:
                     self._manifests.request(following)
 

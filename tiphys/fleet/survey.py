@@ -31,7 +31,7 @@ _RUNS_KEPT = timedelta(days=7)
 def survey(
     cluster: Cluster, now: datetime, *, everywhere: bool = False, endpoint: str | None = None, workers: int = WORKERS
 ) -> tuple[list[Row], list[str]]:
-    """Return one row per cluster, sorted by namespace and name, and notes about clusters that may be missing.
+    """Return one row per cluster, sorted by namespace and name, and notes on why the list may be incomplete.
 
     Raises:
         ToolError: The API server does not respond, or rejects the credentials.
@@ -45,7 +45,7 @@ def survey(
     else:
         names = {cluster.namespace: listed}
     with ExitStack() as stack:
-        # Enter this stack before the thread pools, so that the buckets stay open until all threads have finished.
+        # Enter the buckets' ExitStack before the thread pools, so that the buckets stay open until all threads finish.
         opened = stack.enter_context(ExitStack())
         manifests, clusters, namespaces = (stack.enter_context(ThreadPoolExecutor(workers)) for _ in range(3))
         buckets = Buckets(opened, manifests)
@@ -84,7 +84,8 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
     if isinstance(namespace.runs, str):
         row.mark_unknown(namespace.runs, "drill")
     row.drill = last_drill(name, runs)
-    # If the last drill is old, also read the history in S3, because a newer drill's Workflow may have expired.
+    # Also read the drill history in S3 if no recent drill was found among the Workflows.
+    # A newer drill may have run whose Workflow has since been deleted.
     needs_history = row.drill is None or row.drill.at is None or now - row.drill.at > _RUNS_KEPT
     with _or_unknown(row, *(field for field in DETAILS if needs_history or field != "drill")):
         if isinstance(namespace.settings, str):

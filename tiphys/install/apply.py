@@ -45,7 +45,8 @@ def execute(kube: Kube, plan: Plan, remembered: dict[str, str], *, force: bool, 
     for change in sorted(plan.by(DELETE), key=lambda change: order.sort_key(change.wanted), reverse=True):
         kube.delete(change.wanted)
         report(DELETE, change.name)
-    # Delete the Secrets in namespaces that are no longer used, because a later uninstall would not find them.
+    # Delete our Secrets from any namespace that the installation no longer uses.
+    # The ApplySet parent is about to stop listing that namespace, so a later uninstall would not find the Secrets.
     for secret in members(kube, {("", "Secret")}, old_namespaces - namespaces):
         if secret["metadata"]["namespace"] != kube.namespace:
             kube.delete(secret)

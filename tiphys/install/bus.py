@@ -38,7 +38,7 @@ class Replacement:
     users: list[Object]
 
     def describe(self, would_be: str) -> str:
-        """Return a warning that describes the replacement."""
+        """Return a warning that the event bus must be replaced and that queued events will be lost."""
         return (
             f"{display_name(self.bus)} {would_be} replaced, because the volumes of a running bus\n"
             "cannot be changed. Queued events are lost, and the webhook is unavailable\n"

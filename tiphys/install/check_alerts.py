@@ -15,7 +15,10 @@ Object = dict[str, Any]
 
 
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
-    """Validate the alert mapping ConfigMap against the rules in `objects`. Yield nothing if there is no mapping."""
+    """Validate the ConfigMap that maps alerts to runbooks, against the parameter rules in `objects`.
+
+    Yield nothing if that ConfigMap does not exist or cannot be read.
+    """
     try:
         data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/configmaps/{MAPPING}").get("data") or {}
     except (Forbidden, NotFound):

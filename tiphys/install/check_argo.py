@@ -64,7 +64,9 @@ _HARMFUL = (
 
 
 def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: bool) -> Iterator[Finding]:
-    """Yield the problems of the controller that would run the workflows, or one OK finding if there are none.
+    """Check the configuration of the Argo controller that would run the workflows.
+
+    Yield a finding for each problem, or a single OK finding if there are no problems.
 
     Args:
         configs: Configurations of all controllers that were found.
@@ -81,7 +83,10 @@ def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: 
 
 
 def check_installed(installed: list[Object], instance_id: str) -> Iterator[Finding]:
-    """Yield an error if an installed object starts runs with another instance ID, for example after a partial patch."""
+    """Yield an error if an installed object would start runs whose instance ID is not `instance_id`.
+
+    This can happen if a Kustomize patch sets the ID on only some of the objects.
+    """
     if names := [display_name(manifest) for manifest in installed if instance.ids_of(manifest) - {instance_id}]:
         shown = join_names(names, 3)
         text = f"{shown}: expected runs with {_describe(instance_id)}; other runs stay Pending"
@@ -146,7 +151,8 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     needed = archivers + SPARE_SLOTS
     if limit >= needed:
         return
-    # Fewer than two free slots is an error, because a game day occupies one slot while its drill needs another.
+    # Report an error if fewer than two more Workflows can run.
+    # A game day and its drill are two Workflows that must run at the same time.
     level = ERROR if limit - archivers < 2 else WARNING
     effect = "game days or all runs wait forever" if level == ERROR else "backups and cleanups may have to wait"
     text = f"{name} allows {limit} concurrent Workflows, and binlog archivers use {archivers} of them: {effect}"

@@ -1,4 +1,4 @@
-"""Checks that a backup key exists if a cluster schedules physical backups, which cannot be written without one."""
+"""Checks that the backup key exists if a cluster schedules physical backups, because these backups require it."""
 
 from __future__ import annotations
 

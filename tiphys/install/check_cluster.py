@@ -66,7 +66,7 @@ def storage_class(kube: Kube) -> Finding:
 def namespace(kube: Kube, operator: Controllers, *, with_bus: bool = True) -> Iterator[Finding]:
     """Check the namespace's Pod Security level, its installed Tiphys version, and its event bus.
 
-    `operator` holds the MySQL operator's controllers.
+    `operator` is the result of the search for the MySQL operator's controllers.
     """
     try:
         live = kube.find({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": kube.namespace}})

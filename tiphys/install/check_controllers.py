@@ -40,7 +40,7 @@ class Controllers:
 
     @property
     def is_stand_in(self) -> bool:
-        """Whether the first controller is the stand-in operator."""
+        """Whether the first controller found is the Tiphys stand-in for Oracle's MySQL operator."""
         return any(_image(container) == STAND_IN for _, container in self.workloads[:1])
 
 

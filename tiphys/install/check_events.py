@@ -14,7 +14,7 @@ Object = dict[str, Any]
 
 
 def check(kube: Kube) -> Iterator[Finding]:
-    """Yield a warning if there are dead letters."""
+    """Yield a warning if any accepted event failed to start a run."""
     try:
         letters = dead_letters(kube.cluster, kube.namespace)
     except (Forbidden, NotFound):
@@ -26,11 +26,11 @@ def check(kube: Kube) -> Iterator[Finding]:
 
 
 def streams(kube: Kube) -> Iterator[Finding]:
-    """Yield a warning if EventSource or Sensor pods are older than an in-memory event bus.
+    """Yield a warning if an in-memory event bus has restarted since the EventSource or Sensor pods started.
 
-    These pods create their streams at startup, but not when they reconnect (Argo Events 1.9.11,
-    pkg/eventsources/eventing.go and pkg/eventbus/jetstream/sensor/trigger_conn.go). A bus whose pod was replaced
-    therefore has no streams.
+    An in-memory bus loses its streams when its pod is replaced. EventSource and Sensor pods create the streams at
+    startup, but not when they reconnect (Argo Events 1.9.11, pkg/eventsources/eventing.go and
+    pkg/eventbus/jetstream/sensor/trigger_conn.go).
     """
     try:
         buses = kube.cluster.list("pods", "eventbus-name")

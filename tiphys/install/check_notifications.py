@@ -13,7 +13,7 @@ CHECK = "notifications"
 
 
 def check(kube: Kube) -> Finding:
-    """Report the destinations, the lines that are not valid, and the messages that are waiting for delivery."""
+    """Report the notification destinations, any invalid lines in their settings, and any undelivered messages."""
 
     def read(resource: str, name: str) -> dict[str, Any]:
         try:

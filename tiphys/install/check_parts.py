@@ -20,7 +20,7 @@ _HELM_VALUES = {
     "s3": "s3.existingSecret",
     check_step_image.CHECK: "image.repository and imagePullSecrets",
 }
-"""Helm chart values to suggest instead of `tiphys install` options in each check's advice."""
+"""For each check, the Helm chart values that its advice suggests in place of `tiphys install` options."""
 
 
 def check(kube: Kube, found: Existing, *, events: bool) -> Iterator[Finding]:
@@ -64,7 +64,7 @@ def for_helm(finding: Finding) -> Finding:
 
 
 def installed_accounts(kube: Kube) -> list[Object]:
-    """Return the ServiceAccount whose pull Secrets the steps use, if it exists."""
+    """Return a list with the ServiceAccount that provides the steps' pull Secrets, or [] if it does not exist."""
     account = existing.find(kube, "v1", "ServiceAccount", "tiphys-runbooks")
     return [account] if account else []
 

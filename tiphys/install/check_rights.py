@@ -17,7 +17,10 @@ RBAC = "rbac.authorization.k8s.io"
 
 
 class Right(NamedTuple):
-    """Permission for one verb on one resource. An empty `namespace` means cluster-wide, an empty `name` any object."""
+    """Permission for one verb on one resource.
+
+    An empty `namespace` means that the permission is cluster-wide. An empty `name` means that it covers all objects.
+    """
 
     verb: str
     group: str

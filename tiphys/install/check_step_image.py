@@ -47,7 +47,7 @@ class StepImage:
 
 
 def of(objects: list[Object]) -> StepImage | None:
-    """Return the step image of the template `reap-once` or `backup` among `objects`, or None if there is none."""
+    """Return the step image that the `reap-once` or `backup` template uses, or None if `objects` has neither."""
     for manifest in objects:
         if manifest["kind"] != "WorkflowTemplate" or manifest["metadata"]["name"] not in ("backup", "reap-once"):
             continue
@@ -125,7 +125,7 @@ def _temporary(kube: Kube, pod: Object) -> Iterator[None]:
     finally:
         if is_main:
             signal.signal(signal.SIGTERM, previous)
-        # Always look for the pod, because it may exist even if the create request failed.
+        # Clean up even if the create request failed, because the pod may have been created anyway.
         if kube.find(pod) is not None:
             kube.delete(pod)
 

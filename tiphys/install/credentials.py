@@ -152,7 +152,7 @@ def s3_objects(s3: S3, own_repository: bool = False) -> list[Object]:
     """Return the S3 Secret for the steps, and the ConfigMap for Argo's artifact repository.
 
     Args:
-        own_repository: Whether the repository is only for Tiphys. Otherwise, it is the namespace's default.
+        own_repository: Whether to configure a repository just for Tiphys, instead of the namespace's default one.
     """
     url = urlsplit(s3.endpoint or f"https://{AWS}")
     repository: Object = {

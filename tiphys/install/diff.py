@@ -14,7 +14,10 @@ _SIGN = {CREATE: "+", CHANGE: "~", DELETE: "-"}
 
 
 def lines(changes: list[Change], *, whole: bool = False) -> Iterator[str]:
-    """Yield a diff of the changed objects. Show only the names of created and deleted ones, unless `whole` is set."""
+    """Yield the lines of a diff of the planned changes.
+
+    Objects that are created or deleted are shown by name only, unless `whole` is set.
+    """
     for change in changes:
         if change.action not in _SIGN:
             continue

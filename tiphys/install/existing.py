@@ -30,7 +30,8 @@ class Existing:
 
     @property
     def is_installed(self) -> bool:
-        # Look for a built-in template, because custom runbooks also have the Tiphys label and survive an uninstall.
+        # Look for the built-in template `backup` instead of any template with the Tiphys label.
+        # Custom runbooks have that label too, and they remain after an uninstall.
         return self.parent is not None or any(item["metadata"]["name"] == "backup" for item in self.templates)
 
     @property
@@ -39,7 +40,7 @@ class Existing:
 
     @property
     def helm_release(self) -> str:
-        """A description of the Helm release that manages the team kit, or ""."""
+        """A description of the Helm release that manages this installation, or "" if Helm does not manage it."""
         return ownership.helm_release(self.settings) if self.settings else ""
 
 
@@ -61,7 +62,7 @@ def find(kube: Kube, api_version: str, kind: str, name: str) -> Object | None:
 
 
 def is_first(kube: Kube, grant: node_permissions.Grant) -> bool:
-    """Return whether the cluster is known to have no installation in another namespace."""
+    """Return True only if it can be verified that Tiphys is not installed in any other namespace."""
     if not grant.is_visible or grant.names_taken:
         return False
     try:
@@ -87,7 +88,7 @@ def has_other_workflows(kube: Kube) -> bool:
             listed = kube.all(kube.resource(ownership.ARGO, kind))
         except (Forbidden, NotFound, UnknownKind):
             continue
-        # Skip runs of a template in this namespace. The template is checked instead, if it still exists.
+        # Ignore runs of this namespace's WorkflowTemplates, because the templates themselves are checked in this loop.
         if any(not ownership.is_tiphys(item) and not _runs_local_template(item) for item in listed):
             return True
     return False

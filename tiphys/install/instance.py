@@ -1,7 +1,8 @@
 """The instance ID, which assigns an installation's runs to one of several Argo Workflows controllers.
 
-CronWorkflows pass the label on to their runs. The CLI and the steps copy it from the WorkflowTemplate, and the Argo UI
-lists only templates that have it. Sensors set it on the Workflow in each trigger.
+The ID is a label, and every run needs it. A CronWorkflow passes the label on to its runs, and a Sensor sets it on the
+Workflow in each trigger. The CLI and the steps copy the label from the WorkflowTemplate. The Argo UI lists only the
+templates that have the label.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ def assign(objects: list[Object], instance_id: str) -> list[Object]:
 
 
 def ids_of(one: Object) -> set[str]:
-    """Return the instance IDs that an object gives to the runs that it starts. "" stands for runs without an ID."""
+    """Return the instance IDs of the runs that an object starts. The set includes "" if a run would have no ID."""
     return {instance_labels(part).get(INSTANCE_LABEL, "") for part in _labelled_parts(one)}
 
 

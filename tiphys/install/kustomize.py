@@ -57,7 +57,10 @@ def build(folder: Path, onto: list[Object] | None = None) -> list[Object]:
 
 
 def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
-    """Return copies of the objects in `namespace`. This also renames the Namespace and updates binding subjects."""
+    """Return copies of the objects, moved to `namespace`.
+
+    The Namespace object is renamed, and the subjects of role bindings are updated to match.
+    """
     moved = _copy(objects)
     old_namespaces = {manifest["metadata"]["name"] for manifest in moved if manifest["kind"] == "Namespace"}
     for manifest in moved:
@@ -66,7 +69,8 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
         elif manifest["kind"] not in CLUSTER_WIDE:
             manifest["metadata"]["namespace"] = namespace
         if manifest["kind"] == "EventSource":
-            # Update the namespaces that the EventSource watches, as base/namespace-fields.conf makes Kustomize do.
+            # Update the namespaces that the EventSource watches.
+            # Kustomize does the same, as configured in base/namespace-fields.conf.
             for watch in manifest["spec"].get("resource", {}).values():
                 watch["namespace"] = namespace
         for subject in manifest.get("subjects", []):
@@ -113,7 +117,10 @@ def _parsed(text: str) -> list[Object]:
 
 
 def _apply(objects: list[Object], patch: Object, folder: Path) -> None:
-    """Apply a patch to the object that it names. If the patch has a `target`, a missing object is not an error."""
+    """Apply a patch to the object with the same kind and name.
+
+    A missing object is an error, unless the patch has a `target`. In that case, the patch is skipped.
+    """
     target = patch.get("target")
     if set(patch) - {"target"} != {"path"} or (target is not None and set(target) != {"kind", "name"}):
         problem = f"a patch has {sorted(patch)}" + (f", its target {sorted(target)}" if target else "")

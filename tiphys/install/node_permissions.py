@@ -22,7 +22,7 @@ _NAMES = ("tiphys-drains", "tiphys-incidents", "tiphys-nodes", "tiphys-reap", "t
 
 @dataclass(frozen=True)
 class Grant:
-    """The node permissions of a namespace.
+    """A namespace's node permissions, which are the cluster-wide permissions that drain drills need.
 
     Attributes:
         objects: The namespace's ClusterRoleBindings and their ClusterRoles.
@@ -40,7 +40,7 @@ class Grant:
 
     @property
     def has_plain_names(self) -> bool:
-        """Whether the objects use the unsuffixed names from manifests/base."""
+        """Whether the ClusterRoles and bindings have their default names, without a namespace suffix."""
         return any(item["metadata"]["name"] in _NAMES for item in self.objects)
 
     @property

@@ -43,7 +43,8 @@ def check(live: Object, namespace: str) -> None:
         return
     if release := helm_release(live):
         raise NotOurs(f"{name} is managed by {release}")
-    # Only Argo objects can conflict. All other names start with `tiphys-`, and users may create those in advance.
+    # Check only Argo objects for a name clash.
+    # All other objects are named `tiphys-*`, so an existing one is assumed to be meant for this installation.
     if live["apiVersion"] == ARGO and not is_tiphys(live):
         raise NotOurs(f"{name} exists and is not part of Tiphys")
 

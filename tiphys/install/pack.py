@@ -67,7 +67,7 @@ class InstallOptions:
         own_bus: Whether to include the EventBus. If not, an existing EventBus is used.
         own_namespace: Whether to include the Namespace.
 
-    `node_permissions` and the last four attributes are not saved, because each install reads them from the cluster.
+    `node_permissions`, `suffixed` and the `own_*` flags are not saved. Each install derives them from the cluster.
     """
 
     overlays: tuple[str, ...] = DEFAULT
@@ -186,7 +186,8 @@ def load(options: InstallOptions, namespace: str) -> Pack:
 
 
 def _is_selected(manifest: Object, options: InstallOptions) -> bool:
-    # With an existing bus, also omit our NetworkPolicy and PodDisruptionBudget, which would select that bus's pods.
+    # If an existing event bus is used, omit our EventBus.
+    # Also omit its NetworkPolicy and PodDisruptionBudget, which would otherwise apply to the existing bus's pods.
     if not options.own_bus and (manifest["kind"] == "EventBus" or manifest["metadata"]["name"] == "tiphys-eventbus"):
         return False
     optional = {
@@ -259,7 +260,7 @@ def _set_repository(resource: Object, repository: str) -> None:
 
 
 def _open_port(policy: Object, port: int) -> None:
-    """Add `port` to each egress rule that allows the usual S3 port."""
+    """Add `port` to each egress rule that allows port 9000, the default S3 port in the manifests."""
     for rule in policy["spec"].get("egress", []):
         ports = rule.get("ports", [])
         if {"port": 9000, "protocol": "TCP"} in ports and not any(entry["port"] == port for entry in ports):

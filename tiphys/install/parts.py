@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 LABEL = "tiphys.dev/part"
-"""Label that names the optional part to which an object belongs. Objects of the team kit do not have this label."""
+"""Label whose value is the optional part of Tiphys that an object belongs to. Required objects have no such label."""
 
 KIT = "kit"
 """The required part of Tiphys, called the team kit: templates, schedules, service accounts and settings.

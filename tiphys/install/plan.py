@@ -82,7 +82,7 @@ def make_plan(
         leave_nodes: Whether to keep node permissions that are not among `objects`.
 
     Raises:
-        ToolError: An object belongs to someone else, or the API server rejects it.
+        ToolError: An existing object is not part of this installation, or the API server rejects an object.
     """
     desired = [applyset.member(manifest, kube.namespace) for manifest in objects]
     changes = compare(kube, desired, force=force, report=report)
@@ -96,7 +96,7 @@ def compare(kube: Kube, desired: list[Object], *, force: bool, report: Callable[
     """Return the change that applying each object would make.
 
     Raises:
-        ToolError: Some objects belong to someone else, or the API server rejects one.
+        ToolError: An existing object is not part of this installation, or the API server rejects an object.
     """
     namespace_exists = has_namespace(kube)
 
@@ -130,21 +130,22 @@ def has_namespace(kube: Kube) -> bool:
 
 
 def stale(kube: Kube, parent: Object | None, desired: Iterable[Object], *, leave_nodes: bool = False) -> list[Change]:
-    """Return deletions for the installed objects that this version no longer has."""
+    """Return a deletion for each installed object that is not in `desired`."""
 
     def identity(manifest: Object) -> tuple[str, ...]:
         meta = manifest["metadata"]
         return (*applyset.group_kind(manifest), meta.get("namespace") or kube.namespace, meta["name"])
 
     names = set(map(identity, desired))
-    # Handle node permissions separately, because the ApplySet parent omits those that were granted on their own.
+    # Do not rely on the ApplySet parent for the kinds of the node permissions.
+    # The parent does not list these kinds if the permissions were granted with `--only-node-permissions`.
     kinds = applyset.kinds_of(parent) - node_permissions.KINDS - {("", "Namespace")}
     if not leave_nodes:
         kinds |= node_permissions.KINDS
     return [
         Change(DELETE, manifest, manifest, {})
         for manifest in members(kube, kinds, applyset.namespaces_of(parent))
-        # Never prune the user's token and keys, although they are not in the manifests.
+        # Never prune Secrets or user-supplied settings. They are in use although the manifests do not contain them.
         if manifest["kind"] != "Secret"
         and not (manifest["metadata"].get("annotations") or {}).get(GIVEN)
         and identity(manifest) not in names
@@ -152,7 +153,7 @@ def stale(kube: Kube, parent: Object | None, desired: Iterable[Object], *, leave
 
 
 GIVEN = "tiphys.dev/given"
-"""Annotation on objects that hold user-supplied values. Only an uninstall deletes them."""
+"""Annotation that marks an object with user-supplied values. Upgrades keep such objects, and uninstalls delete them."""
 
 
 def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterable[str] = ()) -> list[Object]:
@@ -170,7 +171,8 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
                 except NotFound:
                     continue
                 except Forbidden:
-                    # In a shared bus's namespace, only EventSources and Sensors must be listable. Skip other kinds.
+                    # A user may have only limited access to the shared event bus's namespace.
+                    # In that namespace, skip the kinds that cannot be listed, except EventSources and Sensors.
                     if namespace == kube.namespace or kind in ("EventSource", "Sensor"):
                         raise
                     continue
@@ -179,7 +181,7 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
 
 
 def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: bool) -> Change:
-    # If the namespace does not exist yet, its objects are all new, and a dry run for them would fail.
+    # If the namespace does not exist yet, plan to create each namespaced object without a dry run, which would fail.
     in_namespace = kube.resource(desired["apiVersion"], desired["kind"]).namespaced
     live = kube.find(desired) if namespace_exists or not in_namespace else None
     if live is not None:
@@ -197,7 +199,8 @@ def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: boo
         after = kube.apply(desired, force=force, dry_run=True)
     except Conflict as error:
         conflicts = tuple(f"{cause['field']}: {cause['message']}" for cause in error.causes) or (error.message,)
-        # Repeat the dry run with `force`, so that the diff can show the result. Any error here is not a conflict.
+        # Repeat the dry run with `force`, so that the diff can show the result of overwriting the conflicting fields.
+        # If the forced dry run fails too, the cause is not a conflict.
         after = kube.apply(desired, force=True, dry_run=True)
     except ToolError as error:
         raise type(error)(f"{display_name(desired)}: {error.message}") from error
@@ -208,12 +211,12 @@ def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: boo
 
 
 def _with_kill_switch(desired: Object, live: Object | None) -> tuple[Object, tuple[str, ...]]:
-    """Carry the kill switch over from the live settings ConfigMap, unless drills are enabled.
+    """Copy the kill switch (the `drills` key) from the live settings ConfigMap, unless drills are enabled.
+
+    Earlier versions of Tiphys applied this key. If Tiphys is still its only field manager, applying the ConfigMap
+    without the key would delete it and so enable drills again.
 
     Return the updated ConfigMap and a description of the copied value.
-
-    Earlier versions of Tiphys applied the `drills` key. If Tiphys is still the key's only field manager, applying the
-    ConfigMap without the key would delete it.
     """
     if live is None or (desired["kind"], desired["metadata"]["name"]) != ("ConfigMap", SETTINGS):
         return desired, ()
@@ -236,9 +239,10 @@ def _comparable(manifest: Object) -> str:
 
 
 def without_foreign_values(desired: Object, live: Object | None) -> tuple[Object, tuple[str, ...]]:
-    """Return a ConfigMap without the keys that other managers own, and a description of the values that differ.
+    """Remove the keys that other field managers own from a desired ConfigMap.
 
-    This keeps an upgrade from resetting settings such as the kill switch.
+    This keeps an upgrade from resetting settings such as the kill switch. Return the reduced ConfigMap, and a
+    description of each removed key whose live value differs from the desired value.
     """
     if desired["kind"] != "ConfigMap" or live is None:
         return desired, ()

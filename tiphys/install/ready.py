@@ -14,12 +14,12 @@ Object = dict[str, Any]
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}
-"""Maps each kind to the label by which Argo Events links a Deployment to an object of that kind."""
+"""The label that links a Deployment to its EventSource or Sensor, by kind. Its value is that object's name."""
 _POD_LABELS = {"EventBus": "eventbus-name", **_DEPLOYED}
 SETTLE_SECONDS = 10.0
 """How long new pods must stay ready before the install succeeds.
 
-A Sensor pod that cannot connect to the bus is reported as ready until it exits.
+A single readiness check is not enough. A Sensor pod that cannot connect to the bus appears ready until it exits.
 """
 
 

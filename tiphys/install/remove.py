@@ -55,7 +55,7 @@ class Removal:
         kept: Secrets that the user asked to keep.
         namespace: The Namespace if the install created it, or None.
         others: Other objects in the namespace, as ``Kind/name``. The namespace is kept if there are any.
-        notes: Messages about other things that the uninstall keeps.
+        notes: Messages for the user about anything else that is kept.
     """
 
     going: list[Object]
@@ -186,7 +186,10 @@ def _template(run: Object) -> str:
 
 
 def _archives_binlogs(run: Object) -> bool:
-    """Return whether a run archives binlogs or starts archivers. Such runs are always active and safe to stop."""
+    """Return whether a run archives binlogs or starts the binlog archivers.
+
+    These runs do not block an uninstall, because they run continuously and are safe to stop.
+    """
     schedule = (run["metadata"].get("labels") or {}).get("workflows.argoproj.io/cron-workflow")
     return _template(run) == "archive-binlogs" or schedule == "schedule-binlogs"
 
@@ -202,7 +205,7 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
     deadline = polling.now() + seconds
     delete_objects(kube, removal.going[:-1], deadline, report)
     _remove(kube, removal.going[-1:], deadline, report)
-    # List the objects again, because those that Argo Events created, such as volumes, are gone by now.
+    # List the namespace's objects again, because dependents such as the event bus's volume claims are gone now.
     others = all_objects(kube)
     if removal.namespace is not None and not others:
         _remove_namespace(kube, removal.namespace, deadline, report)
@@ -229,7 +232,10 @@ def delete_objects(
 
 
 def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
-    """Return the remaining dependents of the deleted objects, and the volume claims of a deleted event bus."""
+    """Return the objects that the `deleted` objects own and that still exist.
+
+    The volume claims of a deleted event bus are included.
+    """
     listed = []
     for namespace in sorted({item["metadata"].get("namespace") or kube.namespace for item in deleted}):
         for version, kind in _DEPENDANT_KINDS:
@@ -257,8 +263,8 @@ def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
 
 def wait_until_gone(find_remaining: Callable[[], list[Object]], deadline: float, report: Report) -> list[Object]:
     """Poll until `find_remaining` returns nothing, reporting progress. Return the objects left at the deadline."""
-    # Most objects disappear within one polling interval.
-    # Wait one interval before reporting progress, even if the deadline has passed.
+    # Most objects disappear within one polling interval, so wait that long before reporting any progress.
+    # Wait for that first interval even if the deadline has passed.
     for _ in polling.poll(PAUSE_SECONDS, interval=PAUSE_SECONDS):
         if not find_remaining():
             return []

@@ -18,7 +18,7 @@ NONE = "none"
 
 @dataclass(frozen=True)
 class Parts:
-    """The Tiphys parts that the user requested. None and "" mean that the option was omitted."""
+    """The Tiphys parts that the user requested. A field is None or "" if its command-line option was omitted."""
 
     events: bool | None = None
     node_permissions: bool | None = None
@@ -129,7 +129,8 @@ def _nodes(kube: Kube, found: Existing, parts: Parts, is_first: bool) -> tuple[b
         return True, False
     if not found.grant.is_visible or not node_permissions.may_manage(kube):
         return False, True
-    # `--kit` keeps existing node permissions, because teams pass that option again on every upgrade.
+    # Keep existing node permissions even with `--kit`.
+    # Teams pass that option on every upgrade, and an upgrade must not revoke the permissions.
     return found.grant.exists and parts.node_permissions is None, False
 
 

@@ -43,7 +43,8 @@ def shared_name(name: str, namespace: str) -> str:
     """
     if len(namespace) > LONGEST_NAMESPACE:
         namespace = f"{namespace[:22]}-{hashlib.sha256(namespace.encode()).hexdigest()[:8]}"
-    # Without this special case, `tiphys-tls` in namespace `x-webhook` would collide with `tiphys-webhook-tls` in `x`.
+    # Give the Secret `tiphys-tls` a different suffix to avoid a name collision.
+    # Otherwise, `tiphys-tls` in namespace `x-webhook` would get the same shared name as `tiphys-webhook-tls` in `x`.
     ending = "ingress-tls" if name == "tiphys-tls" else name.removeprefix("tiphys-")
     return f"tiphys-{namespace}-{ending}"
 
@@ -90,7 +91,7 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
     kind, metadata = manifest["kind"], manifest["metadata"]
     for subject in manifest.get("subjects", []):
         subject |= {"name": shared_name(subject["name"], namespace), "namespace": events_namespace}
-    # Roles and RoleBindings stay in the team's namespace, because they grant access to it.
+    # Roles and RoleBindings are not moved, because they grant access to the team's own namespace.
     if kind in ("Role", "RoleBinding"):
         return manifest
     metadata["namespace"] = events_namespace
@@ -105,7 +106,10 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
 
 
 def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:
-    """Yield the places where a manifest refers to another renamed object, as (dict, key) or (list, index) pairs."""
+    """Yield the fields in which a manifest refers by name to an object that moves to the shared namespace.
+
+    Each field is a (dict, key) or (list, index) pair, so that the caller can replace the name.
+    """
     spec = manifest.get("spec", {})
     if "serviceAccountName" in spec.get("template", {}):
         yield spec["template"], "serviceAccountName"
@@ -115,7 +119,8 @@ def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:
             for endpoint in (*spec.get("webhook", {}).values(), *hooks, *(hook["webhook"] for hook in hooks)):
                 for field in _SECRET_FIELDS:
                     if field in endpoint:
-                        # Copy the reference first. Several endpoints may share one dict, which would be renamed twice.
+                        # Copy the Secret reference first.
+                        # If several endpoints shared one dict, the caller would rename the Secret in it more than once.
                         endpoint[field] = dict(endpoint[field])
                         yield endpoint[field], "name"
         case "Sensor":

@@ -1,6 +1,7 @@
-"""Shifts the schedules by namespace, so that many installations do not start their pods in the same minute.
+"""Shifts the schedules by an offset per namespace, so that installations do not all start pods in the same minute.
 
-The Helm chart computes the same times, which is why the hash is Adler-32 (`adler32sum` in Helm).
+The offset is a hash of the namespace name. The hash is Adler-32, because the Helm chart must compute the same times and
+Helm provides `adler32sum`.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ class Upstream:
     """A third-party component that Tiphys depends on.
 
     Attributes:
-        word: Prefix of its check names.
+        word: Prefix of the names of its doctor checks.
         version: The version that Tiphys was developed against.
         oldest: Minimum supported version.
         namespace: Default namespace in its upstream manifests.
@@ -22,7 +22,7 @@ class Upstream:
         api: API group and version of its kinds.
         kinds: The kinds that Tiphys uses.
         how: Commands that install `version`.
-        lacked: Description of the problem with versions before `oldest`, or "".
+        lacked: Explanation of why versions before `oldest` do not work, or "".
     """
 
     name: str

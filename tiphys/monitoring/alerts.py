@@ -50,9 +50,10 @@ def _schedules(**matchers: str) -> str:
 
 
 def _overdue(last: str, seconds: int, installed: str) -> str:
-    """Return a query for the namespaces in which the timestamp `last` is more than `seconds` old.
+    """Return a query for the namespaces in which the timestamp metric `last` is more than `seconds` old.
 
-    The query also matches a namespace that has a series for `installed` but none for `last`.
+    The query also matches a namespace that has never reported `last`, provided that the expression `installed` returns
+    a series for it.
     """
     return f"time() - {last} > {seconds} or (({installed}) unless {last})"
 

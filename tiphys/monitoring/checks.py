@@ -7,7 +7,10 @@ from steps.health.backup_limit import BACKUP_DUE_HOURS
 from tiphys.monitoring.queries import CLUSTER, KEPT, by_namespace, latest, most, series
 
 RECENT = "1d"
-"""Lookback window for the result of a health check. It bridges restarts of Argo's controller, which erase metrics."""
+"""Lookback window for the result of a health check.
+
+Argo's controller loses its metrics when it restarts, so queries look back for the value from before the restart.
+"""
 
 _KEYS = ", ".join(CLUSTER)
 _SEEN = "tiphys_cluster_seen_timestamp_seconds"
@@ -35,16 +38,17 @@ def existing(expression: str) -> str:
 
 
 def reported(selector: str, *labels: str) -> str:
-    """Return a query for a gauge's value in the last health check, even across restarts of Argo's controller.
+    """Return a query for the value that the last health check gave a gauge, even if Argo's controller has restarted.
 
-    Each controller pod has its own series. The query selects the pod that recorded the cluster's latest check.
+    Each controller pod exports its own series, so there are several series after a restart. The query uses the series
+    of the pod that recorded the cluster's latest check.
     """
     newest = f"topk by ({_KEYS}) (1, {_recent(series(_SEEN))})"
     return most(f"{selector} or ({_recent(selector)} and ignoring (severity) {newest})", *labels)
 
 
 def backup_limit(**matchers: str) -> str:
-    """Return a query for the age limit of each cluster with scheduled backups, in seconds."""
+    """Return a query for the maximum allowed backup age, in seconds, of each cluster that has scheduled backups."""
     return f"({reported(series('tiphys_cluster_backup_max_age_seconds', **matchers))} > 0)"
 
 
@@ -58,7 +62,8 @@ def _backup_since_check(**matchers: str) -> str:
 def backup_age(**matchers: str) -> str:
     """Return a query for the age of the newest usable backup.
 
-    If the health check did not read the bucket, the query uses the start time of the last backup run.
+    The age normally comes from the last health check, which reads the bucket. If a backup has finished since that
+    check, or if the check did not read the bucket, the start time of the last backup run is used instead.
     """
     in_bucket = reported(series(_IN_BUCKET, **matchers))
     last_run = f"{latest(series(_BACKUP_RUN, **matchers))} unless {in_bucket} == {NO_BACKUP}"
@@ -68,8 +73,8 @@ def backup_age(**matchers: str) -> str:
 def stale_backups() -> str:
     """Return a query for the age of each cluster's newest backup, if that age exceeds the cluster's limit.
 
-    If there is no recent health check of the cluster or its namespace, the query compares the age of the last backup
-    run with the default limit.
+    The age and the limit both come from health checks. If neither the cluster nor its namespace was checked recently,
+    the query falls back to the age of the last backup run and to the default limit.
     """
     by_default = (
         f"time() - {latest(series(_BACKUP_RUN))} > {BACKUP_DUE_HOURS * 3600} "
@@ -79,7 +84,10 @@ def stale_backups() -> str:
 
 
 def missing_backups() -> str:
-    """Return a query for the clusters whose first usable backup is overdue. The value is the cluster's age."""
+    """Return a query for the clusters that should have a usable backup by now but have none.
+
+    The value of each series is the cluster's age in seconds.
+    """
     age = f"time() - {reported(series('tiphys_cluster_created_timestamp_seconds'))}"
     has_none = f"{reported(series(_IN_BUCKET))} == {NO_BACKUP}"
     return existing(f"{age} > {backup_limit()} and {has_none} unless {_backup_since_check()}")

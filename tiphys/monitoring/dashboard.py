@@ -268,7 +268,8 @@ def _source() -> dict[str, Any]:
 
 
 def _choice(name: str, label: str) -> dict[str, Any]:
-    # Include the health check's metric, because a cluster that only gets the hourly check has no run metrics.
+    # Also take label values from the health check's metric.
+    # Otherwise, the list would omit a cluster that has had hourly checks but no runs of its own.
     names = "|".join(map(series, ("tiphys_runs_total", "tiphys_cluster_seen_timestamp_seconds")))
     query = f'label_values({{__name__=~"{names}"}}, {label})'
     return {

@@ -6,7 +6,7 @@ from workflows.metrics import METRICS
 
 CLUSTER = ("cluster_namespace", "cluster")
 KEPT = "30d"
-"""Lookback window for the last value of a timestamp metric. Argo's controller loses all metrics when it restarts."""
+"""Lookback window for the last value of a timestamp metric, which Argo's controller loses when it restarts."""
 
 LABELS: dict[str, frozenset[str]] = {}
 """Label names for each metric, keyed by Prometheus metric name."""
@@ -34,7 +34,10 @@ def series(name: str, **matchers: str) -> str:
 
 
 def most(expression: str, *labels: str) -> str:
-    """Aggregate with `max` by cluster and `labels`, because old and new controller pods briefly both have a series."""
+    """Aggregate an expression with `max` by cluster and `labels`.
+
+    This merges the duplicate series that exist briefly while Argo's controller pod is being replaced.
+    """
     return f"max by ({', '.join((*CLUSTER, *labels))}) ({expression})"
 
 

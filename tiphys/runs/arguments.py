@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 def errors_by_rules(template: dict[str, Any], values: dict[str, str], rules: Mapping[str, Parameter]) -> list[str]:
-    """Normalize `values` in place, and return an error for each one that violates its type, range or pattern.
+    """Normalize `values` in place, and return an error for each value that violates its type, range or pattern.
 
     Args:
         template: The WorkflowTemplate manifest.
-        values: Values as the user typed them. Submit the normalized values, because templates use some directly in
-            mutex names and `when` conditions.
+        values: Values as the user typed them. The caller must submit them in their normalized form, because templates
+            use some values directly in mutex names and `when` conditions.
         rules: The result of :func:`tiphys.runs.rules.rules_by_parameter`.
     """
     from tiphys.runs.rules import describe_values, value_error

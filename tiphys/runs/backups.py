@@ -79,7 +79,7 @@ def _short_verification(verification: Verification | None, at: datetime) -> str:
 
 
 def omitted_lines(backups: Sequence[Backup]) -> list[str]:
-    """Return wrapped lines that list the broken views omitted from each backup."""
+    """Return wrapped lines that list, for each backup, the invalid views that it left out."""
     lines = [f"{backup.name}: {', '.join(backup.omitted)}" for backup in backups if backup.omitted]
     return [part for line in lines for part in wrap(line, 78, initial_indent="  ", subsequent_indent="    ")]
 

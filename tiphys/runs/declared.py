@@ -8,7 +8,7 @@ from tiphys.runs.errors import NotFound, ToolError
 
 
 def declarations_of(cluster: Cluster) -> Declarations:
-    """Return the namespace's declared clusters. Any error is recorded in the result."""
+    """Return the clusters that the tiphys-clusters ConfigMap declares. Errors are stored in the result, not raised."""
     try:
         return Declarations.parse(cluster.config_map(CONFIG_MAP))
     except NotFound:
@@ -18,6 +18,6 @@ def declarations_of(cluster: Cluster) -> Declarations:
 
 
 def clusters_with_declared(cluster: Cluster) -> list[Object]:
-    """Return the namespace's InnoDBClusters with their declared labels and annotations."""
+    """Return the namespace's InnoDBClusters, with the labels and annotations from tiphys-clusters added."""
     declarations = declarations_of(cluster)
     return [declarations.apply(item) for item in cluster.list("innodbclusters")]

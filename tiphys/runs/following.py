@@ -205,7 +205,8 @@ class ChangeLines:
             else _headline(workflow, all_steps)
         )
         run_row = Row("", 0, name, phase_of(workflow), headline, seconds_of(workflow), "", 1, at)
-        # Timestamps are in whole seconds, so break ties by depth. A parent starts before its steps and ends after them.
+        # Timestamps are in whole seconds, so break ties by nesting depth.
+        # A parent is then shown as starting before its child steps and ending after them.
         depths = {row.id: -row.depth if row.phase in DONE else row.depth for row in all_steps}
         steps = [row for row in all_steps if row.name != name]
         steps.sort(key=lambda row: (row.at or datetime.now(UTC), depths[row.id]))
@@ -237,10 +238,10 @@ class ChangeLines:
             return
         if row.phase == "Pending":
             if (row.id, row.message) in self._pending:
-                # Print each message only once, because a failing image pull alternates between two messages.
+                # Print each message only once. While an image pull keeps failing, two messages alternate endlessly.
                 return
             self._pending.add((row.id, row.message))
-        # Use the current time for changes other than a start or an end, because Argo has no timestamp for them.
+        # Argo records only the start and the end of a step. For any other state change, show the current time.
         at = row.at if row.at and (row.phase in DONE or row.id not in self._states) else datetime.now(UTC)
         self._states[row.id] = state
         after = f" after {format_duration(row.seconds)}" if row.seconds and row.phase in ENDED else ""

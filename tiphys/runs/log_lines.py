@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 _STANDARD_FIELDS = ("time", "level", "event", "workflow", "step")
 
-# In these tuples, each current event name is followed by its name in earlier step images.
+# Log event names, in pairs: the current name of an event, then the name that older step images used for it.
 _PROGRESS = ("progress-reported", "progress")
 _FAILURES = ("step-failed", "failed", "step-crashed", "crashed")
 _BLOCKED = ("pod-stuck", "stuck", "eviction-blocked", "held")
@@ -23,8 +23,8 @@ _EXECUTOR = re.compile(r"time=\S+ level=\w+ msg=.* argo=true( .*)?")
 _EXECUTOR_ENDS = "sub-process exited"
 _EXIT_STATUS = re.compile(r"Error: (exit status \d+|signal: .+)")
 
-# Step images after 0.1.0 detect a newer template themselves (see `steps.template_version`).
-# Image 0.1.0 only prints click's usage error, so the CLI adds this explanation.
+# Step images after 0.1.0 report by themselves that a template is too new for them (see `steps.template_version`).
+# Image 0.1.0 prints only click's usage error in that case, so the CLI adds this explanation.
 _OUTDATED_IMAGE = (
     "The step image is probably older than the template. Use the image of the Tiphys version that the templates were "
     "installed from. If you mirror the image or override its tag, update the mirror or the tag."
@@ -107,7 +107,7 @@ def progress(fields: dict[str, Any]) -> str:
 
 
 def _is_unknown_to_image(message: str, lines: list[str]) -> bool:
-    """Return whether the step failed because its image does not know a command or an option."""
+    """Return whether a step failed because its image does not support a command or option that the template uses."""
     is_step_usage = any(line.startswith("Usage: step ") for line in lines)
     return is_step_usage and message.startswith(("No such option", "No such command"))
 

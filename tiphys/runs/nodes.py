@@ -26,7 +26,7 @@ class Row:
         id: ID of the workflow node.
         depth: Nesting level. The entrypoint and the exit handler have 0.
         phase: Argo's phase, or "Suspended" if the step is waiting for input.
-        message: Argo's message in readable form, the command that resumes the run, or "".
+        message: Argo's message in readable form, or "". For a suspended step, the command that resumes the run.
         seconds: Duration so far, or None if the step has not started.
         pod: Pod name of the latest attempt, or "".
         tries: Number of attempts.
@@ -65,7 +65,7 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
         for node in shown:
             if (node.get("boundaryID") or "") in parents and node["id"] not in parents:
                 steps.append(_row(workflow, nodes, node, depth, now))
-                # Attempt nodes are hidden, so show their child steps directly under the retried step.
+                # A retried step's attempts are not shown, so list their child steps directly under the step.
                 add({node["id"], *attempts.intersection(node.get("children") or [])}, depth + 1)
 
     add({""}, 0)

@@ -16,7 +16,7 @@ from tiphys.runs.s3 import bucket_of
 REPORT_NAMES = ("report", "junit")
 """File name prefixes of report artifacts."""
 PAGE, PAGES = "report.html", "drills"
-"""The HTML report, and the sibling folder with the pages that it links to."""
+"""File name of the HTML report, and name of the folder next to it that contains the linked drill reports."""
 
 
 @dataclass(frozen=True)

@@ -36,8 +36,9 @@ def resume(cluster: Cluster, name: str, answers: Mapping[str, str]) -> None:
 def stop(cluster: Cluster, name: str, shutdown: str) -> str:
     """Ask Argo to end a run, and return the shutdown strategy that was used.
 
-    A run that is still waiting for a lock is terminated, because it has nothing to clean up and Argo handles Stop only
-    after acquiring the lock. A suspended workflow is also resumed, because Argo would otherwise ignore the request.
+    A run that is still waiting for a lock is always terminated. It has nothing to clean up, and Argo would not act on
+    `Stop` until the run had acquired the lock. A suspended run is also resumed, because Argo would otherwise ignore the
+    request.
 
     Args:
         shutdown: ``Stop``, which still runs the exit handler, or ``Terminate``.
@@ -62,7 +63,7 @@ def stop(cluster: Cluster, name: str, shutdown: str) -> str:
         return str(patch["spec"]["shutdown"])
 
     try:
-        # Retry on a conflict, because the run may have started since it was read.
+        # On a conflict, read the run again and retry. If the run has started in the meantime, it needs its cleanup.
         return retry_or_raise_conflict(change)
     except Conflict as error:
         raise ToolError(

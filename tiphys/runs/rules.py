@@ -16,7 +16,10 @@ from tiphys.runs.suggest import did_you_mean
 
 
 def rules_by_parameter(template: dict[str, Any]) -> dict[str, Parameter]:
-    """Return a template's parameters by name, in order. The template's own declarations override the steps'."""
+    """Return a template's parameters by name, in order.
+
+    If both the template and one of its steps declare a property of a parameter, the template takes precedence.
+    """
     options = template_options(template, skip_strangers=True)
     rules = {}
     for argument in (template["spec"].get("arguments") or {}).get("parameters") or []:

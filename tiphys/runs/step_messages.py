@@ -15,7 +15,10 @@ from tiphys.runs.nodes import Row, rows
 ASK_SECONDS = 2.0
 """Minimum interval between two reads of the same pod."""
 LAST_LINES = 100
-"""Number of log lines to read from a failed step, including the line that Argo's executor adds for each output."""
+"""Number of lines to read from the end of a failed step's log.
+
+The number is large because Argo's executor appends a line for each of the step's outputs.
+"""
 UNINFORMATIVE = ("", "PodInitializing")
 """Argo's generic messages for a starting pod. Argo keeps showing them even if the first container cannot start."""
 
@@ -25,7 +28,7 @@ class StepMessages:
 
     Attributes:
         going: The latest log message of each running step.
-        why: For each failed or stuck step, the reason why it failed or why its pod cannot start.
+        why: The error message of each step that has failed or whose pod cannot start.
     """
 
     def __init__(self, cluster: Cluster):

@@ -27,7 +27,7 @@ def forget(cluster: Cluster, name: str) -> None:
 
 
 def lines(letters: Sequence[DeadLetter], namespace: str = "") -> list[str]:
-    """Format each dead letter with its time, its template, and the command that starts its run."""
+    """Format each undelivered event with its time, its template, and the command that starts its run."""
     output = []
     option = f" -n {shlex.quote(namespace)}" if namespace else ""
     for letter in letters:
@@ -41,10 +41,10 @@ def lines(letters: Sequence[DeadLetter], namespace: str = "") -> list[str]:
 
 
 def as_json(letter: DeadLetter) -> dict[str, object]:
-    """Return a dead letter as JSON values. The parameters use the key `given`, as in earlier releases."""
+    """Return an undelivered event as JSON values. For compatibility, its parameters are under the key `given`."""
     return {"given" if name == "parameters" else name: value for name, value in vars(letter).items()}
 
 
 def _plain(line: str) -> str:
-    """Replace control characters, which anyone who can write ConfigMaps could use to manipulate the terminal."""
+    """Replace control characters, so that text from a ConfigMap cannot send escape sequences to the terminal."""
     return "".join(character if character.isprintable() else "?" for character in line)

@@ -57,7 +57,10 @@ def read_token(cluster: Cluster, secret: str = _TOKEN_SECRET) -> str:
 
 
 def _events_namespace(cluster: Cluster) -> str:
-    """Return the namespace of the team's Sensor: that of the shared event bus if there is one, or else the team's."""
+    """Return the namespace in which the team's Sensor runs.
+
+    This is the namespace of the shared event bus if the team uses one, and the team's own namespace otherwise.
+    """
     path = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{cluster.namespace}/rolebindings/{SENSOR_ROLE}"
     with suppress(NotFound):
         for subject in cluster.call("GET", path).get("subjects") or []:
@@ -104,7 +107,10 @@ def post(url: str, template: str, values: dict[str, str], *, token: str, key: st
 
 
 def _parse_response(body: bytes, expected: str) -> WebhookResponse:
-    """Parse the webhook's response. If it has no run name, as with Argo Events' plain "success", use `expected`."""
+    """Parse the webhook's response, using `expected` as the run name if the response has none.
+
+    For example, Argo Events responds with only the text "success".
+    """
     try:
         document = json.loads(body)
         return WebhookResponse(str(document["workflow"]), bool(document.get("duplicate")))
