@@ -26,22 +26,22 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: keep-last
-        description: Keep this many of the newest backups. If empty, the cluster's setting or 3 is used.
+        description: Keep this many of the newest backups. If empty, the value comes from the cluster's annotation, or is 3 if the annotation does not set it.
         value: ''
       - name: keep-daily
-        description: Keep the newest backup of each day, for this many days. If empty, the cluster's setting or 7 is used.
+        description: Keep the newest backup of each day, for this many days. If empty, the value comes from the cluster's annotation, or is 7 if the annotation does not set it.
         value: ''
       - name: keep-weekly
-        description: Keep the newest backup of each week, for this many weeks. If empty, the cluster's setting or 4 is used.
+        description: Keep the newest backup of each week, for this many weeks. If empty, the value comes from the cluster's annotation, or is 4 if the annotation does not set it.
         value: ''
       - name: keep-monthly
-        description: Keep the newest backup of each month, for this many months. If empty, the cluster's setting or 6 is used.
+        description: Keep the newest backup of each month, for this many months. If empty, the value comes from the cluster's annotation, or is 6 if the annotation does not set it.
         value: ''
       - name: max-age-days
-        description: Remove backups older than this many days, even if a keep rule selects them. 0 means no limit. If empty, the cluster's setting or 0 is used.
+        description: Remove backups older than this many days, even if a keep rule selects them. 0 means no limit. If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.
         value: ''
       - name: max-count
-        description: Keep at most this many backups, even if the keep rules select more. 0 means no limit. If empty, the cluster's setting or 0 is used.
+        description: Keep at most this many backups, even if the keep rules select more. 0 means no limit. If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.
         value: ''
       - name: dry-run
         description: Only show what would be removed, and which rule keeps the others.

@@ -36,7 +36,7 @@ spec:
         description: Replay the binlog archive without these transactions (a GTID set).
         value: ''
       - name: backup
-        description: Name of the backup to start from, or latest for the newest one before the target.
+        description: Name of the backup to start from, or `latest` for the newest backup before the recovery target.
         value: latest
       - name: replace
         description: Swap the recovered tables in, instead of copying them to a side schema. The old tables are kept in schemas named SCHEMA__before_ID. Cannot be set through a webhook.

@@ -36,7 +36,7 @@ spec:
         description: Cluster that backup=latest refers to. If empty, it is the cluster that is being restored.
         value: ''
       - name: create
-        description: Deploy the cluster first, with the parameters of deploy-cluster. It must contain no other data.
+        description: Deploy the cluster first, with the parameters of deploy-cluster. The cluster must contain no other data.
         enum:
           - "true"
           - "false"

@@ -67,7 +67,7 @@ spec:
           - "false"
         value: "true"
       - name: max-write-downtime-seconds
-        description: 'Budget: write downtime budget. The drill fails if no write is acknowledged for more than this many seconds.'
+        description: 'Budget: write downtime budget. The drill fails if writes stop for longer than this many seconds.'
         value: "30"
       - name: max-lost-writes
         description: 'Budget: lost write budget. The drill fails if more acknowledged writes than this are lost.'

@@ -33,7 +33,7 @@ spec:
         description: Number of connections that write rows.
         value: "3"
       - name: replace
-        description: Drop the schema and all of its data first. Without this, a schema that this template did not create is refused. A sample schema with a different seed or number of rows is always dropped and recreated.
+        description: Drop the schema and all of its data first. Without this option, the run is refused if the schema has tables that load-sample-data did not create. A sample schema with a different seed or number of rows is always dropped and recreated.
         enum:
           - "true"
           - "false"

@@ -40,7 +40,7 @@ spec:
         description: 'Findings to ignore, separated by commas: tables-without-key, cascading-foreign-keys, serializable-sessions, open-transactions. Each finding explains its consequence.'
         value: ''
       - name: timeout-seconds
-        description: Timeout for the switch in seconds. The same timeout then applies to the Routers.
+        description: Timeout for the switch in seconds. The Routers then get the same time to accept writes in the new mode.
         value: "120"
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.

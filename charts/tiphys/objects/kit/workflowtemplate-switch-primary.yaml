@@ -45,7 +45,7 @@ spec:
         description: Seconds to wait for open transactions on the old primary before their connections are closed.
         value: "20"
       - name: timeout-seconds
-        description: Timeout for the switch in seconds, in addition to transaction-seconds. The same timeout then applies to the Routers.
+        description: Timeout for the switch in seconds, in addition to transaction-seconds. The Routers then get the same time to send writes to the new primary.
         value: "60"
       - name: dry-run
         description: Show the plan without changing anything. Fails if the real run would be refused.

@@ -59,7 +59,7 @@ spec:
           - "false"
         value: "false"
       - name: sync-paused
-        description: Confirm that Argo CD or Flux will not revert the version, because its sync is paused until Git has the new version. A revert can destroy data, so the upgrade of a cluster that they manage is otherwise refused.
+        description: Confirm that you have paused the Argo CD or Flux sync until Git has the new version. This is required if either tool manages the cluster, because a sync that reverts the version can destroy data.
         enum:
           - "true"
           - "false"
