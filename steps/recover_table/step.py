@@ -324,7 +324,7 @@ def without_row_values() -> Iterator[None]:
                 f"The scratch server rejected transaction {refused.gtid} (error {refused.number}). The live cluster "
                 f"was not changed. Set before-gtid={refused.gtid}, or add that GTID to skip-gtid."
             ) from None
-        message = re.sub(r"(?s)\b(entry|value:?) '.*?'(?= for )", r"\1 '...'", str(error))
+        message = re.sub(r"(?s)\b(entry|value:?) '.*'(?= for )", r"\1 '...'", str(error))
         message = re.sub(r", or set accept-missing=true.*? be missing\.", ".", message)
         if message == str(error):
             raise

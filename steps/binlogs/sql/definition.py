@@ -230,7 +230,7 @@ class _Builder:
     def _set_default(self, clause: Cursor) -> None:
         clause.accept("COLUMN")
         name, verb = clause.take().value.lower(), clause.take().word
-        # A column that this same statement adds is not in `existing`, so a change to its default is ignored.
+        # MySQL rejects a change to the default of a column that the same statement adds (error 1054).
         if clause.accept("DEFAULT") and name in self.existing:
             computed = clause.peek().word == "("
             constant = verb == "SET" and not computed and clause.peek().word != "NULL"
