@@ -109,8 +109,8 @@ class Recording:
 
     @property
     def disk_bytes(self) -> int:
-        """The approximate size of the restored data directory."""
-        return sum(state.disk for state in self.stages.values())
+        """The approximate size of the restored data directory. Each stage reports the total so far."""
+        return max((state.disk for state in self.stages.values()), default=0)
 
     def to_json(self) -> dict[str, Any]:
         return {
