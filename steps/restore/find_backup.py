@@ -36,7 +36,7 @@ from steps.restore.extensions import has_extensions
 from steps.restore.foreign_dumps import is_foreign
 from steps.restore.like import like, read_source
 from steps.restore.load import check_empty, check_tables, is_older
-from steps.restore.physical.choice import NewCluster, open_backup, unfinished_backup
+from steps.restore.physical.choice import NewCluster, check_same_backup, open_backup, unfinished_backup
 from steps.restore.recovery import begun_backup
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
@@ -141,7 +141,9 @@ def find_backup(
         ]
         requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage)
         new = NewCluster(kube, bucket, cluster, requested, like, needs_dump)
-        backup = _resumed_backup(kube, cluster, backup)
+        if begun := unfinished_backup(kube.find("innodbclusters", cluster)):
+            check_same_backup(bucket, cluster, begun, backup, (namespace, from_cluster or cluster))
+            backup = begun
         candidates = [] if is_foreign(backup) else new.candidates(backup, from_cluster or cluster)
         physical = [item.name for item in candidates if item.physical]
         if recovery_target:
@@ -196,19 +198,6 @@ def find_backup(
         overrides=deployment.overrides,
         not_copied=", ".join(deployment.not_copied),
     )
-
-
-def _resumed_backup(kube: Kube, cluster: str, backup: str) -> str:
-    """Return the name of the backup to restore.
-
-    If the cluster has an unfinished physical restore, this is the backup of that restore. Otherwise it is `backup`.
-    """
-    begun = unfinished_backup(kube.find("innodbclusters", cluster))
-    if begun and backup not in ("latest", begun):
-        raise Refused.because(
-            [f"{cluster} has an unfinished restore of {begun}. Set backup={begun}, or use a new name"]
-        )
-    return begun or backup
 
 
 def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBackupOutputs:

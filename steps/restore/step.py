@@ -29,7 +29,7 @@ from steps.restore.grants import share_partial_revokes
 from steps.restore.like import like, planned_servers
 from steps.restore.live_source import restrictive_settings
 from steps.restore.load import RestoreOutputs, restore_from
-from steps.restore.physical.choice import FINISHED_ANNOTATION, unfinished_backup
+from steps.restore.physical.choice import FINISHED_ANNOTATION, check_same_backup, unfinished_backup
 from steps.restore.physical.step import finish_clone
 from steps.restore.recovery import begun_backup, recover
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
@@ -126,17 +126,11 @@ def restore(
     is_alone = LoneServer(kube, cluster, bucket).is_alone if may_clone else never_alone
     resource = kube.find("innodbclusters", cluster)
     if resource and (cloned := unfinished_backup(resource, workflow)):
-        if (
-            not create
-            or schemas
-            or tables
-            or replace
-            or backup not in ("latest", cloned)
-            or "initDB" in resource["spec"]
-        ):
+        if not create or schemas or tables or replace or "initDB" in resource["spec"]:
             raise Refused.because(
                 [f"{cluster} has an unfinished restore of {cloned}. Finish it with create=true backup={cloned}"]
             )
+        check_same_backup(bucket, cluster, cloned, backup, (namespace, from_cluster or cluster))
         rest = None
         if recovery_target:
             rest = find_plan(bucket, cloned, cluster, namespace, recovery_target, kube, cluster, [cloned])

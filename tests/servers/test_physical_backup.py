@@ -41,6 +41,9 @@ from steps.physical.protocol import Stage
 from steps.physical.stored import DamagedObject
 from steps.physical.unpack import unpack
 from steps.prune_backups.retention import Decision
+from steps.restore.find_backup import find_backup as find_step
+from steps.restore.physical.seed import BACKUP_ANNOTATION
+from steps.restore.step import restore
 from steps.s3.inventory import list_uploads
 from steps.verify_backup.objects import check_objects
 from tiphys.fleet.stored import Manifests, StoredCluster
@@ -121,6 +124,27 @@ def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored
             find_backup(bucket, wanted, cluster, "tiphys")
     with pytest.raises(NotADump, match="unpack-backup"):
         decrypt_files(stored.source, FolderTarget(tmp_path))
+
+
+@pytest.mark.parametrize("command", [find_step, restore], ids=lambda command: command.name)
+def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, monkeypatch, command):
+    name = stored.manifest.name
+    begun = {"metadata": {"annotations": {BACKUP_ANNOTATION: name}}, "spec": {}}
+    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: begun)
+    monkeypatch.setattr("steps.kube.client.connect", lambda _: kube)
+    monkeypatch.setattr("steps.restore.step.on_primary", lambda *_: sys.exit(f"continued {name}"))
+    monkeypatch.setattr("steps.restore.find_backup._physical_outputs", lambda *_, **__: sys.exit(f"continued {name}"))
+    for variable, value in s3_environment(bucket).items():
+        monkeypatch.setenv(variable, value)
+
+    def run(source):
+        options = ["--namespace=tiphys", "--cluster=copy", "--backup=latest", f"--from-cluster={source}"]
+        command.function(**command.make_context("step", options + ["--create=true"] * (command is restore)).params)
+
+    with pytest.raises(SystemExit, match=f"continued {name}"):
+        run(stored.manifest.cluster)
+    with pytest.raises((Refused, SystemExit), match=f"unfinished restore of {name}.*not of tiphys/other"):
+        run("other")
 
 
 def test_donor_refuses_a_wrong_password_and_a_connection_without_tls(stored, tmp_path):

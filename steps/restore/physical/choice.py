@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from steps.dumps.catalog import Backup, parse_backup, read_catalog, read_head
 from steps.dumps.layout import backup_prefix
 from steps.dumps.source import S3Source
-from steps.errors import StepError, Temporary
+from steps.errors import Refused, StepError, Temporary
 from steps.kube.client import Kube, Object
 from steps.log import log
 from steps.mysql.cluster_copy import copy_of, spec_for
@@ -34,6 +34,23 @@ def unfinished_backup(cluster: Object | None, workflow: str = "") -> str:
     """
     finished_by = lookup(cluster, "metadata", "annotations", FINISHED_ANNOTATION) if cluster else None
     return seeded_from(cluster) if not finished_by or finished_by == workflow else ""
+
+
+def check_same_backup(bucket: Bucket, cluster: str, begun: str, backup: str, source: tuple[str, str]) -> None:
+    """Raise Refused unless the parameter `backup` can refer to the backup that is being restored into a cluster.
+
+    Args:
+        source: The namespace and the name of the cluster that `latest` refers to.
+    """
+    if backup == begun:
+        return
+    reason = f"{cluster} has an unfinished restore of {begun}"
+    if backup == "latest":
+        found = parse_backup(begun, read_head(bucket, begun))
+        if (found.namespace, found.cluster) == source:
+            return
+        reason += f", which is a backup of {found.namespace}/{found.cluster} and not of {'/'.join(source)}"
+    raise Refused.because([f"{reason}. Set backup={begun} without from-cluster, or use a new name"])
 
 
 @dataclass
