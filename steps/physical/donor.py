@@ -11,8 +11,9 @@ import socket
 import ssl
 import struct
 import threading
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
+from ipaddress import IPv4Network, IPv6Network, ip_address
 from socketserver import ThreadingTCPServer
 
 from steps.binlogs import source_server
@@ -28,7 +29,9 @@ PORT = source_server.PORT
 IDLE_SECONDS = 3600.0
 """Idle timeout for a recipient, which may be silent while it drops its old data or flushes the new files."""
 
-_INTERNAL_ERROR = 1815
+Networks = Collection[IPv4Network | IPv6Network]
+
+_HOST_NOT_ALLOWED, _INTERNAL_ERROR = 1130, 1815
 _COM_QUIT, _COM_QUERY = b"\x01", b"\x03"
 _OK, _EOF = b"\0\0\0\2\0\0\0", b"\xfe\0\0\2\0"
 _PLUGIN_COLUMNS = ("Name", "Status", "Type", "Library", "License")
@@ -44,12 +47,17 @@ class Donor(ThreadingTCPServer):
         failure: The error that occurred while reading the backup, such as `DamagedObject`, or `Temporary` if S3 is
             unavailable. A `Temporary` error is cleared when the recipient reconnects.
         recipient_error: The MySQL error number with which a recipient last gave up, or 0.
+        allowed: The networks from which clients may connect, or None for any address. It may be replaced at any time.
+        refused: The addresses that were refused because of `allowed`.
     """
 
     daemon_threads = allow_reuse_address = True
     request_queue_size = 64
 
-    def __init__(self, backup: PhysicalBackup, host: str, port: int, credentials: Credentials) -> None:
+    def __init__(
+        self, backup: PhysicalBackup, host: str, port: int, credentials: Credentials, allowed: Networks | None
+    ) -> None:
+        self.allowed, self.refused = allowed, set[str]()
         self.backup, self.credentials, self.total = backup, credentials, backup.data_bytes
         self.parameters = [bytes(item) for frame in backup.frames(PARAMETERS) for item in protocol.payloads(frame)]
         self.version, self.tls = backup.recording.settings["version"], source_server._tls_context()
@@ -78,6 +86,15 @@ class Donor(ThreadingTCPServer):
         if failure := self.failure:
             raise failure
 
+    def admits(self, address: str) -> bool:
+        """Return whether a client may connect from an address. Log the first refusal of each address."""
+        if (allowed := self.allowed) is None or any(ip_address(address) in network for network in allowed):
+            return True
+        if address not in self.refused:
+            self.refused.add(address)
+            log("clone-client-refused", address=address, allowed=sorted(map(str, allowed)))
+        return False
+
     def start_playback(self, position: Locator) -> Playback:
         with self.lock:
             if previous := self.playbacks.pop(position.clone, None):
@@ -95,7 +112,11 @@ class Donor(ThreadingTCPServer):
 
 @contextmanager
 def serve(
-    backup: PhysicalBackup, host: str, port: int = PORT, credentials: Credentials | None = None
+    backup: PhysicalBackup,
+    host: str,
+    port: int = PORT,
+    credentials: Credentials | None = None,
+    allowed: Networks | None = None,
 ) -> Iterator[Donor]:
     """Serve a backup on a local address for the duration of the `with` block.
 
@@ -111,7 +132,7 @@ def serve(
         OSError: The address is not available.
     """
     backup.check_listing()
-    with Donor(backup, host, port, credentials or Credentials("root", secrets.token_hex(16))) as donor:
+    with Donor(backup, host, port, credentials or Credentials("root", secrets.token_hex(16)), allowed) as donor:
         threading.Thread(target=donor.serve_forever, args=(0.02,), name="clone donor", daemon=True).start()
         try:
             yield donor
@@ -132,6 +153,10 @@ class _Session(source_server._Session):
         self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # Ignore connection errors, because the recipient either reconnects or reports the error itself.
         with suppress(OSError, CloneError):
+            if not self.server.admits(address := self.client_address[0]):
+                return self._send(
+                    source_server._error(_HOST_NOT_ALLOWED, f"Host '{address}' may not clone this backup")
+                )
             if not self._log_in():
                 return self._send(source_server._error(1045, "Access denied"))
             self.request.settimeout(IDLE_SECONDS)

@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from ipaddress import ip_network
 from types import SimpleNamespace
 
 import pytest
@@ -155,6 +156,19 @@ def test_donor_refuses_a_wrong_password_and_a_connection_without_tls(stored, tmp
         assert donor.stage == ""
         with session(DONOR, donor.port, donor.credentials) as connection:
             assert ("clone", "ACTIVE", "", "mysql_clone.so", "GPL") in query(connection, "SHOW PLUGINS")
+
+
+def test_donor_refuses_the_right_password_from_another_address(stored, tmp_path, capsys):
+    with serve(stored, DONOR) as donor:
+        donor.allowed = [ip_network("192.0.2.1")]
+        with pytest.raises(StepError, match="may not clone this backup"):
+            clone_from(donor, tmp_path / "data")
+        # The server listens on SOURCE, but connects from 127.0.0.1.
+        assert (donor.stage, donor.refused) == ("", {"127.0.0.1"})
+        assert "clone-client-refused" in capsys.readouterr().err
+        donor.allowed = [ip_network("127.0.0.1")]
+        with session(DONOR, donor.port, donor.credentials) as connection:
+            assert query(connection, "SHOW PLUGINS")
 
 
 def test_damaged_object_stops_clone_and_unpacking_with_its_name(stored, bucket, tmp_path):

@@ -3,18 +3,20 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from steps.dumps.catalog import Backup, Catalog
 from steps.dumps.manifest import Manifest
 from steps.dumps.source_settings import SourceSettings
-from steps.errors import Refused, StepError
+from steps.errors import BadParameters, Refused, StepError, Temporary
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster
 from steps.physical.protocol import VERSION, Stage, State
 from steps.physical.stored import Recording
 from steps.recover_table.request import Request
+from steps.restore.physical import seed
 from steps.restore.physical.baseline import cloned_gtids
 from steps.restore.physical.choice import FINISHED_ANNOTATION, NewCluster, unfinished_backup
 from steps.restore.physical.requirements import mycnf_of, spec_problems, version_of, version_problems
@@ -111,3 +113,33 @@ def test_latest_passes_over_a_physical_backup_that_cannot_serve_the_request(monk
     catalog.backups.remove(dump)
     with pytest.raises(Refused, match=r"files is a physical backup.*recover-table"):
         new.candidates("latest", "shop")
+
+
+def idle_donor(**values):
+    idle = {"total": 100, "sent": 0, "playbacks": {}, "refused": set(), "failure": None, "recipient_error": 0}
+    return SimpleNamespace(**idle | values, host="10.0.0.1", port=3307, check=lambda: None)
+
+
+def wait_for_clone(donor, *pods):
+    """Wait for up to 10 s without progress, for a cluster that has these pods."""
+    kube = SimpleNamespace(cluster=lambda _: {"metadata": {}}, servers=lambda _: list(pods))
+    return seed._wait_for_group(kube, "copy", SimpleNamespace(manifest=backup()), donor, 10)
+
+
+def test_only_the_current_first_pod_and_the_configured_networks_may_clone(fast_clock, monkeypatch):
+    def allowed(**addresses):
+        pods = [{"metadata": {"name": f"copy-{key[-1]}"}, "status": {"podIP": ip}} for key, ip in addresses.items()]
+        with pytest.raises(StepError, match=r"refused connections from 127\.0\.0\.6.*clone-networks"):
+            wait_for_clone(donor, *pods)
+        return set(map(str, donor.allowed))
+
+    donor = idle_donor(refused={"127.0.0.6"})
+    monkeypatch.setattr(seed, "root_credentials", Mock(side_effect=Temporary("no Secret")))
+    assert allowed(pod0="10.1.0.5", pod1="10.1.0.6") == {"10.1.0.5/32"}
+    assert allowed(pod0="127.9.0.5") == {"127.9.0.5/32", "127.0.0.1/32"}
+    assert allowed() == set()
+    monkeypatch.setenv("TIPHYS_CLONE_NETWORKS", "127.0.0.6, 10.2.0.1/16")
+    assert allowed(pod0="10.1.0.7") == {"10.1.0.7/32", "127.0.0.6/32", "10.2.0.0/16"}
+    monkeypatch.setenv("TIPHYS_CLONE_NETWORKS", "mesh")
+    with pytest.raises(BadParameters, match="clone-networks is invalid: 'mesh'"):
+        wait_for_clone(donor)

@@ -33,7 +33,7 @@ from steps.physical.donor import PORT, Donor, serve
 from steps.physical.stored import PARAMETERS, PhysicalBackup
 from steps.polling import now, poll
 from steps.restore.grants import allow_partial_revokes
-from steps.restore.physical import recipient
+from steps.restore.physical import access, recipient
 from steps.restore.physical.baseline import cloned_gtids, save_baseline
 from steps.restore.physical.nodes import node_architectures
 from steps.restore.physical.requirements import ARCHITECTURE_LABEL, architecture, refusal, spec_problems
@@ -133,14 +133,15 @@ def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         probe.connect((api, 443))  # Connecting a UDP socket only selects a route and sends nothing.
         host = probe.getsockname()[0]
+    allowed = access.configured_networks()
     with ExitStack() as stack:
         try:
-            donor = stack.enter_context(serve(backup, host, PORT, login))
+            donor = stack.enter_context(serve(backup, host, PORT, login, allowed))
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise
             # Use any free port. The default port can be taken on the local platform, where all pods share one IP.
-            donor = stack.enter_context(serve(backup, host, 0, login))
+            donor = stack.enter_context(serve(backup, host, 0, login, allowed))
         yield donor
 
 
@@ -200,7 +201,7 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
         if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
-            state = _advance(kube, name, backup, f"{donor.host}:{donor.port}")
+            state = _advance(kube, name, backup, donor)
         except Temporary as error:
             state = str(error)
         if isinstance(state, Target):
@@ -212,18 +213,29 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
         if state != logged:
             log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
     donor.check()
-    raise TimedOut(
-        f"{name} made no progress for {seconds:.0f} s: {logged}. Check the log of the container sidecar in pod "
-        f"{pod_name(name, 0)}, and that the pod may connect to port {donor.port} of this step. Then run it again."
+    raise TimedOut(f"{name} made no progress for {seconds:.0f} s: {logged}. {_advice(name, donor)}")
+
+
+def _advice(name: str, donor: Donor) -> str:
+    advice = (
+        f"Check the log of the container sidecar in pod {pod_name(name, 0)}, and that the pod may connect to port "
+        f"{donor.port} of this step."
     )
+    if refused := sorted(donor.refused.copy()):
+        advice += (
+            f" The step refused connections from {', '.join(refused[:5])}. If a service mesh or NAT gives that address "
+            f"to the pod's connections, add it to {access.SETTING} in the ConfigMap tiphys-settings."
+        )
+    return f"{advice} Then run it again."
 
 
-def _advance(kube: Kube, name: str, backup: HeldBackup, donor: str) -> Target | str:
+def _advance(kube: Kube, name: str, backup: HeldBackup, donor: Donor) -> Target | str:
     """Run the SQL that the first server needs in its current phase of the clone.
 
     Return the server once it is the primary. Until then, return a description of what the restore is waiting for.
     """
     cluster, pods = kube.cluster(name), kube.servers(name)
+    donor.allowed = access.allowed_networks(next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None))
     if is_rejected(cluster) and not pods:
         raise StepError(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
     if not (address := server_addresses(pods).get(pod_name(name, 0))):
@@ -241,7 +253,7 @@ def _advance(kube: Kube, name: str, backup: HeldBackup, donor: str) -> Target | 
             return (
                 "the group has no primary" if query(connection, "SELECT @@read_only")[0][0] else Target(address, root)
             )
-        if not recipient.watch_clone(connection, donor):
+        if not recipient.watch_clone(connection, f"{donor.host}:{donor.port}"):
             return "the clone has not finished"
         recipient.remove_channels(connection)
         conditions = {each["type"]: each["status"] for each in lookup(pods[0], "status", "conditions") or ()}

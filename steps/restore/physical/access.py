@@ -1,0 +1,37 @@
+"""Decides which addresses may clone a backup from a restore's donor.
+
+The donor's password is not sufficient, because the operator's sidecar prints it in its log (initdb.py, 9.1.0-2.2.2).
+"""
+
+from __future__ import annotations
+
+import os
+from ipaddress import ip_network
+
+from steps.errors import BadParameters
+from steps.kube.client import Object
+from steps.mysql.source_spec import lookup
+from steps.physical.donor import Networks
+
+SETTING, VARIABLE = "clone-networks", "TIPHYS_CLONE_NETWORKS"
+
+
+def configured_networks() -> Networks:
+    """Return the networks in the setting `clone-networks`, which is needed if connections lose their source address."""
+    try:
+        return [ip_network(item, strict=False) for item in os.environ.get(VARIABLE, "").replace(",", " ").split()]
+    except ValueError as error:
+        raise BadParameters(
+            f"The setting {SETTING} is invalid: {error}. Use addresses or networks such as 10.0.0.0/24, separated by "
+            "commas."
+        ) from error
+
+
+def allowed_networks(pod: Object | None) -> Networks:
+    """Return the current addresses of the recipient's pod, and the configured networks."""
+    addresses = [lookup(pod, "status", "podIP"), *(each["ip"] for each in lookup(pod, "status", "podIPs") or ())]
+    own = {ip_network(address) for address in addresses if address}
+    if any(network.is_loopback for network in own):
+        # On the local platform, a server listens on its own loopback address but connects from 127.0.0.1.
+        own.add(ip_network("127.0.0.1"))
+    return [*own, *configured_networks()]
