@@ -77,6 +77,7 @@ def test_server_that_clones_the_donor_has_the_data_and_gtids_of_the_source(store
     with serve(stored, DONOR) as donor:
         data = clone_from(donor, tmp_path / "data")
         assert (donor.completed, donor.stage, donor.failure, donor.sent) == (1, "DONE", None, donor.total)
+        assert len(donor.playbacks) == 1
     size = sum(path.stat().st_size for path in data.rglob("*") if path.is_file())
     assert stored.recording.disk_bytes == pytest.approx(size, rel=0.2)
     with clone_server(tmp_path / "copy", COPY, data):

@@ -21,6 +21,7 @@ from steps.restore.physical.baseline import cloned_gtids
 from steps.restore.physical.choice import FINISHED_ANNOTATION, NewCluster, unfinished_backup
 from steps.restore.physical.requirements import mycnf_of, spec_problems, version_of, version_problems
 from steps.restore.physical.seed import BACKUP_ANNOTATION
+from steps.restore.rows import Target
 
 OLD, NEW = "aaaaaaaa-0000-0000-0000-000000000001", "bbbbbbbb-0000-0000-0000-000000000002"
 
@@ -142,4 +143,28 @@ def test_only_the_current_first_pod_and_the_configured_networks_may_clone(fast_c
     assert allowed(pod0="10.1.0.7") == {"10.1.0.7/32", "127.0.0.6/32", "10.2.0.0/16"}
     monkeypatch.setenv("TIPHYS_CLONE_NETWORKS", "mesh")
     with pytest.raises(BadParameters, match="clone-networks is invalid: 'mesh'"):
+        wait_for_clone(donor)
+
+
+def copy_in_attempts(monkeypatch, donor, *lengths):
+    """Simulate clones that each receive one byte per poll, up to their length. The last one succeeds."""
+
+    def states():
+        for number, length in enumerate(lengths):
+            donor.playbacks[number] = None
+            for donor.sent in range(length):
+                yield "the clone has not finished"
+        yield Target("10.1.0.5", None)
+
+    monkeypatch.setattr(seed, "_advance", Mock(side_effect=states()))
+
+
+def test_restarted_clone_extends_the_deadline(fast_clock, monkeypatch):
+    copy_in_attempts(monkeypatch, donor := idle_donor(), 90, 100)
+    assert wait_for_clone(donor).host == "10.1.0.5"
+
+
+def test_clone_that_keeps_restarting_is_given_up(fast_clock, monkeypatch):
+    copy_in_attempts(monkeypatch, donor := idle_donor(), *[2] * 8)
+    with pytest.raises(StepError, match="restarted its clone 6 times"):
         wait_for_clone(donor)

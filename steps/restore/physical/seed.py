@@ -48,6 +48,8 @@ It is used while `rootPassword` is set to the password from the backup.
 """
 STALL_SECONDS = 1800.0
 """How long a restore may go without progress. It must cover image pulls and crash recovery after the clone."""
+MAX_RESTARTS = 5
+"""How often the server may start its clone from the beginning again in one attempt of the step."""
 
 
 class HeldBackup(PhysicalBackup):
@@ -207,13 +209,18 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
         if isinstance(state, Target):
             bar.finish()
             return state
-        if donor.sent > bar.done:
+        if change := donor.sent - bar.done:  # The change is negative if the server has restarted its clone.
             attempts.deadline = now() + seconds
-            bar.advance(donor.sent - bar.done)
+            bar.advance(change)
         if state != logged:
             log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
+        if (restarts := len(donor.playbacks) - 1) > MAX_RESTARTS:
+            problem = f"restarted its clone {restarts} times"
+            break
+    else:
+        problem = f"made no progress for {seconds:.0f} s"
     donor.check()
-    raise TimedOut(f"{name} made no progress for {seconds:.0f} s: {logged}. {_advice(name, donor)}")
+    raise TimedOut(f"{name} {problem}: {logged}. {_advice(name, donor)}")
 
 
 def _advice(name: str, donor: Donor) -> str:
