@@ -8,6 +8,7 @@ from contextlib import closing
 
 from steps.dumps.leases import read_lease
 from steps.dumps.metadata import TablePlan
+from steps.errors import TimedOut
 from steps.kube.client import Kube, Object
 from steps.log import log, progress
 from steps.mysql.connection import SERVER_PORT, query, quoted, session
@@ -17,7 +18,7 @@ from steps.restore.cloning import grow
 from steps.restore.physical.baseline import read_baseline
 from steps.restore.physical.choice import open_backup
 from steps.restore.physical.requirements import added_settings, required_settings, version_problems
-from steps.restore.physical.seed import seed
+from steps.restore.physical.seed import NotStarted, seed
 from steps.restore.rows import Target
 from steps.restore.step import find_primary
 from steps.s3.bucket import Bucket
@@ -54,7 +55,10 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
         seed(kube, backup, order.scratch, build, order.timeout_seconds)
     primary = find_primary(kube, order.scratch)
     if order.servers > 1:
-        grow(kube, order.scratch, primary, order.servers, time.monotonic() - started)
+        try:
+            grow(kube, order.scratch, primary, order.servers, time.monotonic() - started)
+        except TimedOut as error:  # The first server already runs on the backup's data.
+            raise NotStarted(str(error)) from error
         for address in find_primary(kube, order.scratch).others:
             with session(address, SERVER_PORT, primary.credentials) as connection:
                 stop_events(connection)

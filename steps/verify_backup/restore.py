@@ -17,6 +17,7 @@ from steps.log import log
 from steps.mysql.connection import root_credentials
 from steps.parameters import NAMESPACE_NAME
 from steps.restore.load import restore_from
+from steps.restore.physical.seed import NotStarted
 from steps.restore.rows import Target
 from steps.restore.step import find_primary, restore
 from steps.restore.stranded_servers import wait_for_servers
@@ -52,7 +53,7 @@ def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
     except Temporary:
         raise  # Do not blame the backup for an outage of S3 or the server. A retry resumes the restore.
     except StepError as error:
-        failure, refused = str(error), isinstance(error, (Refused, BadParameters))
+        failure, refused = str(error), isinstance(error, (Refused, BadParameters, NotStarted))
         log("restore-failed", error=type(error).__name__, message=failure)
     path = outputs_folder() / RESTORATION
     path.write_bytes(dump_record(RestoreResult(started, now(), rows, failure, refused)))

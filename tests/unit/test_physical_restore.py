@@ -22,6 +22,9 @@ from steps.restore.physical.choice import FINISHED_ANNOTATION, NewCluster, unfin
 from steps.restore.physical.requirements import mycnf_of, spec_problems, version_of, version_problems
 from steps.restore.physical.seed import BACKUP_ANNOTATION
 from steps.restore.rows import Target
+from steps.verify_backup import record
+from steps.verify_backup.restore import verify_restore
+from steps.verify_backup.verdict import judge
 
 OLD, NEW = "aaaaaaaa-0000-0000-0000-000000000001", "bbbbbbbb-0000-0000-0000-000000000002"
 
@@ -168,3 +171,19 @@ def test_clone_that_keeps_restarting_is_given_up(fast_clock, monkeypatch):
     copy_in_attempts(monkeypatch, donor := idle_donor(), *[2] * 8)
     with pytest.raises(StepError, match="restarted its clone 6 times"):
         wait_for_clone(donor)
+
+
+@pytest.mark.parametrize(("sent", "outcome", "sound"), [(0, "INVALID", None), (100, "FAIL", False)])
+def test_timeout_counts_against_a_backup_only_after_data_was_sent(
+    fast_clock, monkeypatch, tmp_path, sent, outcome, sound
+):
+    at = record.now()
+    order = record.VerificationRequest("run", "ns", "shop", "b", "s3://b", "full", at, method="physical")
+    (tmp_path / "order").write_bytes(record.dump_record(order))
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    monkeypatch.setattr("steps.kube.client.connect", lambda _: None)
+    monkeypatch.setattr("steps.verify_backup.restore.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
+    restored = record.load_record(record.RestoreResult, verify_restore.function("ns", tmp_path / "order").restoration)
+    scratch = record.ScratchTimes("scratch", at, at, "8.4.2", 1)
+    result = judge(order, record.ObjectsResult(1, 1, 1), scratch, restored, None, ended_at=at)
+    assert (result.outcome.name, result.sound) == (outcome, sound)

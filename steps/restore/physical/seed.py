@@ -52,6 +52,10 @@ MAX_RESTARTS = 5
 """How often the server may start its clone from the beginning again in one attempt of the step."""
 
 
+class NotStarted(StepError):
+    """A server failed to start or to begin its clone, which says nothing about the backup."""
+
+
 class HeldBackup(PhysicalBackup):
     """A backup whose data is not sent until `released` is set. The donor sends keep-alives in the meantime."""
 
@@ -198,6 +202,7 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     While waiting, run the SQL that the server needs in each phase of the clone.
     """
     bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
+    failure: type[StepError] = NotStarted
     for _ in (attempts := poll(seconds, interval=0.5)):
         # Ignore a temporary S3 failure, because the recipient reconnects and resumes by itself.
         if not isinstance(donor.failure, Temporary):
@@ -212,6 +217,7 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
         if change := donor.sent - bar.done:  # The change is negative if the server has restarted its clone.
             attempts.deadline = now() + seconds
             bar.advance(change)
+            failure = TimedOut
         if state != logged:
             log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
         if (restarts := len(donor.playbacks) - 1) > MAX_RESTARTS:
@@ -220,7 +226,7 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     else:
         problem = f"made no progress for {seconds:.0f} s"
     donor.check()
-    raise TimedOut(f"{name} {problem}: {logged}. {_advice(name, donor)}")
+    raise failure(f"{name} {problem}: {logged}. {_advice(name, donor)}")
 
 
 def _advice(name: str, donor: Donor) -> str:
@@ -244,7 +250,7 @@ def _advance(kube: Kube, name: str, backup: HeldBackup, donor: Donor) -> Target 
     cluster, pods = kube.cluster(name), kube.servers(name)
     donor.allowed = access.allowed_networks(next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None))
     if is_rejected(cluster) and not pods:
-        raise StepError(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
+        raise NotStarted(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
     if not (address := server_addresses(pods).get(pod_name(name, 0))):
         return (pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))) or "the first server has not started"
     current, values = root_credentials(kube, cluster), kube.secret(cluster["spec"]["secretName"])
