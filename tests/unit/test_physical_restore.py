@@ -3,7 +3,7 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -11,12 +11,14 @@ from steps.dumps.catalog import Backup, Catalog
 from steps.dumps.manifest import Manifest
 from steps.dumps.source_settings import SourceSettings
 from steps.errors import BadParameters, Refused, StepError, Temporary
+from steps.mysql.cluster_copy import copy_of
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster
+from steps.mysql.source_spec import SourceSpec
 from steps.physical.protocol import VERSION, Stage, State
 from steps.physical.stored import Recording
 from steps.recover_table.request import Request
-from steps.restore.physical import seed
+from steps.restore.physical import seed, step
 from steps.restore.physical.baseline import cloned_gtids
 from steps.restore.physical.choice import FINISHED_ANNOTATION, NewCluster, unfinished_backup
 from steps.restore.physical.requirements import mycnf_of, spec_problems, version_of, version_problems
@@ -187,3 +189,38 @@ def test_timeout_counts_against_a_backup_only_after_data_was_sent(
     scratch = record.ScratchTimes("scratch", at, at, "8.4.2", 1)
     result = judge(order, record.ObjectsResult(1, 1, 1), scratch, restored, None, ended_at=at)
     assert (result.outcome.name, result.sound) == (outcome, sound)
+
+
+@pytest.mark.parametrize("kind", ["file", "encryptedFile"])
+@pytest.mark.parametrize(
+    ("keyring", "problem"),
+    [
+        ({"readOnly": True, "storage": {"emptyDir": {}}}, "readOnly is set"),
+        ({"storage": {"secret": {"secretName": "keys"}}}, "read-only secret volume"),
+        ({"storage": {"configMap": {"name": "keys"}}}, "read-only configMap volume"),
+        ({"storage": {"persistentVolumeClaim": {"claimName": "keys", "readOnly": True}}}, "read-only persistent"),
+    ],
+)
+def test_read_only_keyring_is_refused_only_for_encrypted_tablespaces(kind, keyring, problem):
+    assert problem in problems(backup(encrypted=1), keyring={kind: keyring})
+    assert problems(backup(), keyring={kind: keyring}) == ""
+
+
+@pytest.mark.parametrize("name", ["shop", "copy"])
+def test_new_cluster_does_not_write_the_keyring_file_of_its_source(monkeypatch, name):
+    resource = new_cluster("shop", ClusterRequest(1, 0))
+    resource["spec"]["keyring"] = {"file": {"fileName": "keys", "storage": {"nfs": {"server": "nas", "path": "/"}}}}
+    built = []
+    for dependency in ("client", "Bucket", "read_lease", "open_backup", "tls"):
+        monkeypatch.setattr(step, dependency, MagicMock())
+    monkeypatch.setattr(NewCluster, "plan", lambda new, _: (new.wanted, SourceSpec.of(resource)))
+    monkeypatch.setattr(step, "checked_copy", lambda _, name, source, wanted, __: copy_of(source, name, wanted))
+    monkeypatch.setattr(step, "seed", lambda *arguments: built.extend(arguments[-1]()))
+    step.clone_backup.function("other", name, "b", "backup", 1, 0, "5Gi", None, None, "test", "allowed")
+    assert built[0]["spec"]["keyring"]["file"]["fileName"] == f"keys-{name}"
+
+
+def test_timeout_names_the_last_clone_error(fast_clock, monkeypatch):
+    monkeypatch.setattr(seed, "_advance", lambda *arguments: arguments[-1]("No key (error 1815)") or "waiting")
+    with pytest.raises(StepError, match=r"last clone error was: No key \(error 1815\)"):
+        wait_for_clone(idle_donor())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -35,10 +36,11 @@ def hold_back(connection: Any) -> None:
     query(connection, "SET PERSIST_ONLY skip_replica_start = ON")
 
 
-def watch_clone(connection: Any, donor: str) -> bool:
+def watch_clone(connection: Any, donor: str, on_failure: Callable[[str], None]) -> bool:
     """Return whether the server has restarted with the cloned data.
 
-    If the server is still cloning from the donor of an earlier attempt, that clone is killed.
+    If the server is still cloning from the donor of an earlier attempt, that clone is killed. If its last clone
+    failed, the error is passed to `on_failure`.
 
     Raises:
         StepError: The server rejected the backup.
@@ -59,6 +61,8 @@ def watch_clone(connection: Any, donor: str) -> bool:
                 f"The new server rejected the backup: {message} (error {number}). Delete the cluster and its volume, "
                 "and restore again with the source's image, settings and volume size (like=backup)."
             )
+        if state == "Failed":
+            on_failure(f"{message} (error {number})")
         return bool(state == "Completed")
     return False
 

@@ -25,6 +25,7 @@ _MUST_MATCH = {
     **FULL_TEXT,
 }
 """Variables that must match the source for the cloned files to be usable. Each maps to MySQL's default value."""
+_READ_ONLY_VOLUMES = ("secret", "configMap", "projected", "downwardAPI", "image")
 _FIRST_FLEXIBLE = (8, 0, 37)
 """The first MySQL version that can clone from a different patch release of the same series."""
 
@@ -103,12 +104,25 @@ def spec_problems(manifest: Manifest, spec: Mapping[str, Any], architectures: Co
     own = {**_MUST_MATCH, **settings_of(spec.get("mycnf", ""))}
     if wrong := {name: value for name, value in required_settings(manifest).items() if not _same(value, own[name])}:
         problems.append(f"it needs {as_parameter(wrong)}, but mycnf has {as_parameter({n: own[n] for n in wrong})}")
-    if recording.encrypted_tablespaces and not spec.get("keyring"):
-        problems.append("it has encrypted tablespaces, but the cluster would have no keyring (set like)")
+    if recording.encrypted_tablespaces and (problem := _keyring_problem(spec.get("keyring"))):
+        problems.append(f"it has encrypted tablespaces, but {problem} (set like to a cluster with a writable keyring)")
     storage = lookup(spec, "datadirVolumeClaimTemplate", "resources", "requests", "storage")
     if storage and parse_quantity(storage) < recording.disk_bytes:  # type: ignore[no-untyped-call]
         problems.append(f"its files need {recording.disk_bytes / 2**30:.1f}Gi, but storage is {storage}")
     return problems
+
+
+def _keyring_problem(keyring: Mapping[str, Any] | None) -> str:
+    """Return the reason why a server could not store the master key that it creates during a clone, if there is one."""
+    if not keyring:
+        return "the cluster would have no keyring"
+    for kind in ("file", "encryptedFile"):
+        if lookup(keyring, kind, "readOnly"):
+            return f"keyring.{kind}.readOnly is set"
+        for volume, source in (lookup(keyring, kind, "storage") or {}).items():
+            if volume in _READ_ONLY_VOLUMES or lookup(source, "readOnly"):
+                return f"keyring.{kind}.storage is a read-only {volume} volume"
+    return ""
 
 
 def _same(recorded: str, value: str) -> bool:

@@ -13,6 +13,7 @@ import errno
 import os
 import socket
 import threading
+from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
@@ -202,13 +203,14 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     While waiting, run the SQL that the server needs in each phase of the clone.
     """
     bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
+    errors: deque[str] = deque(maxlen=1)
     failure: type[StepError] = NotStarted
     for _ in (attempts := poll(seconds, interval=0.5)):
         # Ignore a temporary S3 failure, because the recipient reconnects and resumes by itself.
         if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
-            state = _advance(kube, name, backup, donor)
+            state = _advance(kube, name, backup, donor, errors.append)
         except Temporary as error:
             state = str(error)
         if isinstance(state, Target):
@@ -226,7 +228,9 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     else:
         problem = f"made no progress for {seconds:.0f} s"
     donor.check()
-    raise failure(f"{name} {problem}: {logged}. {_advice(name, donor)}")
+    error_text = errors[0] if errors else donor.recipient_error
+    last = f" Its last clone error was: {error_text}." if error_text else ""
+    raise failure(f"{name} {problem}: {logged}.{last} {_advice(name, donor)}")
 
 
 def _advice(name: str, donor: Donor) -> str:
@@ -242,7 +246,9 @@ def _advice(name: str, donor: Donor) -> str:
     return f"{advice} Then run it again."
 
 
-def _advance(kube: Kube, name: str, backup: HeldBackup, donor: Donor) -> Target | str:
+def _advance(
+    kube: Kube, name: str, backup: HeldBackup, donor: Donor, on_failure: Callable[[str], None]
+) -> Target | str:
     """Run the SQL that the first server needs in its current phase of the clone.
 
     Return the server once it is the primary. Until then, return a description of what the restore is waiting for.
@@ -266,7 +272,7 @@ def _advance(kube: Kube, name: str, backup: HeldBackup, donor: Donor) -> Target 
             return (
                 "the group has no primary" if query(connection, "SELECT @@read_only")[0][0] else Target(address, root)
             )
-        if not recipient.watch_clone(connection, f"{donor.host}:{donor.port}"):
+        if not recipient.watch_clone(connection, f"{donor.host}:{donor.port}", on_failure):
             return "the clone has not finished"
         recipient.remove_channels(connection)
         conditions = {each["type"]: each["status"] for each in lookup(pods[0], "status", "conditions") or ()}
