@@ -8,6 +8,7 @@ import pytest
 from mysql_group import ROOT
 from physical_help import CLONING, COPY, clone_server, fill
 
+from steps.restore.physical import recipient
 from steps.restore.rows import Target
 from steps.verify_backup import physical, record
 
@@ -66,3 +67,17 @@ def test_only_a_table_that_crashes_the_server_twice_is_reported_as_corrupt(tmp_p
         ("shop.bad", (physical.CRASHED,)),
     ]
     assert "after 2 of 3 tables" in result.notes[-1]
+
+
+def test_events_get_the_status_that_they_had_on_the_primary(tmp_path):
+    statuses = {"on_ran": "ENABLE", "on_idle": "ENABLE", "off_idle": "DISABLE"}
+    statuses |= dict.fromkeys(["replica_ran", "replica_idle"], "DISABLE ON REPLICA")
+    manifest = SimpleNamespace(physical={"enabledEvents": [["shop", "on_ran"], ["shop", "replica_ran"]]})
+    with clone_server(tmp_path / "copy", COPY):
+        sql(COPY, f"CREATE SCHEMA {recipient.METADATA}", "CREATE SCHEMA shop")
+        sql(COPY, f"CREATE TABLE {recipient.METADATA}.instances (id INT PRIMARY KEY, attributes JSON)")
+        for name, status in statuses.items():
+            sql(COPY, f"CREATE EVENT shop.{name} ON SCHEDULE EVERY 1 DAY {status} DO DO 1")
+        recipient.remove_source_state(Target(COPY, ROOT), manifest)
+        found = dict(sql(COPY, "SELECT event_name, status FROM information_schema.events"))
+    assert found == {name: "ENABLED" if name.endswith("_ran") else "DISABLED" for name in statuses}

@@ -108,7 +108,7 @@ def admit_operator(connection: Any, operator: Credentials) -> None:
 
 
 def remove_source_state(target: Target, manifest: Manifest) -> None:
-    """Drop the source cluster's internal accounts and channels, and re-enable the events that ran on its primary."""
+    """Drop the source cluster's internal accounts and channels, and enable only the events that ran on its primary."""
     enabled = {tuple(event) for event in (manifest.physical or {}).get("enabledEvents", ())}
     with target.session() as connection:
         remove_channels(connection)
@@ -116,7 +116,8 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
         for account in query(connection, _FOREIGN_ACCOUNTS):
             query(connection, f"DROP USER {sql_account(account)}")
         for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
-            if event[2].endswith("SIDE_DISABLED"):  # A backup taken from a secondary has this status for every event.
+            # A secondary's events are REPLICA_SIDE_DISABLED, or ENABLED if it created them while it was the primary.
+            if event[2].endswith("SIDE_DISABLED") or (event[2] == "ENABLED" and event[:2] not in enabled):
                 alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")
 
 
