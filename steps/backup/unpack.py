@@ -1,7 +1,9 @@
-"""The `unpack-backup` step, which turns a physical backup into a data directory. It does not use Kubernetes."""
+"""The steps `unpack-backup` and `serve-backup`, which restore a physical backup without Kubernetes."""
 
 from __future__ import annotations
 
+import math
+import os
 import threading
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
@@ -12,12 +14,25 @@ import click
 from steps.backup.decrypt import PLACE
 from steps.declare import option, parameter, step
 from steps.dumps.layout import backup_prefix
-from steps.dumps.source import FolderSource, S3Source, Source
-from steps.log import progress
+from steps.dumps.source import FolderSource, S3Source
+from steps.errors import BadParameters, Temporary
+from steps.log import log, progress
+from steps.mysql.connection import Credentials
+from steps.physical.donor import PORT, serve
 from steps.physical.stored import PhysicalBackup
 from steps.physical.unpack import unpack
+from steps.polling import poll
 from steps.s3.bucket import Bucket
 from steps.termination import fail_on_sigterm
+
+PASSWORD = "TIPHYS_DONOR_PASSWORD"
+
+_backup = option(
+    "--backup",
+    required=True,
+    type=PLACE,
+    help="Name of the backup, or a local copy of its folder that starts with ./ or /.",
+)
 
 
 @dataclass(frozen=True)
@@ -28,12 +43,7 @@ class UnpackBackupOutputs:
 
 
 @step("unpack-backup")
-@option(
-    "--backup",
-    required=True,
-    type=PLACE,
-    help="Name of the backup, or a local copy of its folder that starts with ./ or /.",
-)
+@_backup
 @option("--to", required=True, type=PLACE, help="Destination: a local directory that is empty or does not exist.")
 @option("--parallel", type=click.IntRange(1, 32), default=4, help="Number of objects to read in parallel.")
 def unpack_backup(backup: str, to: str, parallel: int) -> UnpackBackupOutputs:
@@ -43,13 +53,7 @@ def unpack_backup(backup: str, to: str, parallel: int) -> UnpackBackupOutputs:
     """
     target, lock = Path(to).expanduser(), threading.Lock()
     with fail_on_sigterm(), ExitStack() as stack:
-        source: Source
-        if "/" in backup:
-            source = FolderSource(Path(backup).expanduser())
-        else:
-            bucket = stack.enter_context(closing(Bucket.from_environment(connections=parallel + 2)))
-            source = S3Source(bucket, backup_prefix(backup))
-        stored = PhysicalBackup(source)
+        stored = _open(stack, backup, parallel + 2)
         with progress(f"unpack {stored.manifest.name}", stored.data_bytes, "bytes") as bar:
 
             def advance(size: int) -> None:
@@ -58,3 +62,40 @@ def unpack_backup(backup: str, to: str, parallel: int) -> UnpackBackupOutputs:
 
             files = unpack(stored, target, parallel, advance)
     return UnpackBackupOutputs(str(target), files, stored.manifest.server_version)
+
+
+@step("serve-backup")
+@_backup
+@option("--host", default="127.0.0.1", help="IPv4 address to listen on.")
+@option("--port", type=click.IntRange(1, 65535), default=PORT, help="Port to listen on.")
+def serve_backup(backup: str, host: str, port: int) -> None:
+    """Act as the donor for CLONE INSTANCE until one server has received a physical backup.
+
+    The server logs in as root, with the password in the environment variable TIPHYS_DONOR_PASSWORD. Unlike
+    unpack-backup, this works for encrypted tablespaces, if the server has a writable keyring.
+    """
+    if not (password := os.environ.get(PASSWORD)):
+        raise BadParameters(f"{PASSWORD} is not set. Set it to a new password, and use that in CLONE INSTANCE.")
+    with fail_on_sigterm(), ExitStack() as stack:
+        stored = _open(stack, backup, 16)
+        try:
+            donor = stack.enter_context(serve(stored, host, port, Credentials("root", password)))
+        except OSError as error:
+            raise BadParameters(f"Cannot listen on {host}:{port}: {error}. Set another --host or --port.") from error
+        log("clone-offered", backup=stored.manifest.name, donor=f"{host}:{port}", bytes=donor.total)
+        with progress(f"clone {stored.manifest.name}", donor.total, "bytes") as bar:
+            for _ in poll(math.inf, interval=0.5):
+                if change := donor.sent - bar.done:
+                    bar.advance(change)
+                # Let the server disconnect first, so that it gets the result. It resumes after a temporary S3 failure.
+                if not donor.links and not isinstance(donor.failure, Temporary):
+                    donor.check()
+                    if donor.completed:
+                        break
+
+
+def _open(stack: ExitStack, backup: str, connections: int) -> PhysicalBackup:
+    if "/" in backup:
+        return PhysicalBackup(FolderSource(Path(backup).expanduser()))
+    bucket = stack.enter_context(closing(Bucket.from_environment(connections=connections)))
+    return PhysicalBackup(S3Source(bucket, backup_prefix(backup)))

@@ -89,7 +89,7 @@ def _final_files(backup: PhysicalBackup) -> _Files:
         if backup.recording.encrypted_tablespaces or file.flags & (protocol.ENCRYPTED | protocol.HAS_KEY):
             raise Refused(
                 f"{backup.manifest.name} has encrypted tablespaces, whose keys only a server with a keyring can "
-                "store. Restore it through a server instead (see docs/physical-backups.md)."
+                "store. Run `step serve-backup`, and let such a server clone it (see docs/physical-backups.md)."
             )
         key, name = (is_redo, file.number), f"#innodb_redo/#ib_redo{file.number}" if is_redo else file.name
         entry = files.setdefault(key, _File(name, file.size, file.space, file.space_flags, part == DDL))

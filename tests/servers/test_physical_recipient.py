@@ -1,16 +1,39 @@
 """Tests of real servers that have received a physical backup, or are about to."""
 
+import json
+import os
+import subprocess
+import sys
 import threading
 from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
 from mysql_group import ROOT
-from physical_help import CLONING, COPY, clone_server, fill
+from physical_help import (
+    CLONING,
+    COPY,
+    DONOR,
+    KEY,
+    SOURCE,
+    clone_server,
+    contents,
+    fill,
+    opened,
+    s3_environment,
+    sql,
+    take,
+)
+from test_archiver_soak import with_keyring
+from waiting import eventually
 
+from steps.errors import Refused, StepError
+from steps.mysql.connection import session
+from steps.physical.unpack import unpack
 from steps.restore.physical import recipient
 from steps.restore.rows import Target
 from steps.verify_backup import physical, record
+from tiphys.local.mysql import packages
 
 pytestmark = pytest.mark.soak
 
@@ -81,3 +104,56 @@ def test_events_get_the_status_that_they_had_on_the_primary(tmp_path):
         recipient.remove_source_state(Target(COPY, ROOT), manifest)
         found = dict(sql(COPY, "SELECT event_name, status FROM information_schema.events"))
     assert found == {name: "ENABLED" if name.endswith("_ran") else "DISABLED" for name in statuses}
+
+
+def test_server_with_its_own_keyring_clones_an_encrypted_table_from_serve_backup(bucket, tmp_path, monkeypatch):
+    installed, folder, log = packages.find(), tmp_path / "second", tmp_path / "log"
+
+    def use_new_keyring(place):
+        place.mkdir()
+        mysql = with_keyring(installed, place)
+        monkeypatch.setattr(packages, "find", lambda: mysql)
+
+    def clone(*, read_only):
+        settings = {"path": str(folder / "keys"), "read_only": read_only}
+        (folder / "plugins" / "component_keyring_file.cnf").write_text(json.dumps(settings))
+        sql(COPY, "ALTER INSTANCE RELOAD KEYRING", f"SET GLOBAL clone_valid_donor_list = '{DONOR}:3307'")
+        sql(COPY, f"CLONE INSTANCE FROM root@'{DONOR}':3307 IDENTIFIED BY 'for-one-clone'")
+
+    monkeypatch.setenv(*next(iter(KEY.items())))
+    use_new_keyring(tmp_path / "first")
+    with clone_server(tmp_path / "source", SOURCE):
+        fill(SOURCE, "shop.cards", 1)
+        sql(SOURCE, "ALTER TABLE shop.cards ENCRYPTION = 'Y'")
+        expected, name = contents(SOURCE), take(bucket).name
+    with pytest.raises(Refused, match="step serve-backup"):
+        unpack(opened(bucket, name), tmp_path / "unpacked", 1, lambda size: None)
+
+    use_new_keyring(folder)
+    command = [sys.executable, "-m", "steps.cli", "serve-backup", f"--backup={name}", f"--host={DONOR}"]
+    environment = {**os.environ, **s3_environment(bucket), "STEP_OUTPUTS": str(tmp_path / "outputs")}
+    refused = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert refused.returncode == 2 and "TIPHYS_DONOR_PASSWORD is not set" in refused.stderr
+    with clone_server(tmp_path / "copy", COPY) as server, log.open("w") as output:
+        step = subprocess.Popen(command, env=environment | {"TIPHYS_DONOR_PASSWORD": "for-one-clone"}, stderr=output)
+        try:
+            eventually(lambda: "clone-offered" in log.read_text(), "the donor")
+            with pytest.raises(StepError, match="1815"):
+                clone(read_only=True)
+            errors = []
+            with session(COPY, 3306, ROOT) as connection:
+                assert not recipient.watch_clone(connection, f"{DONOR}:3307", errors.append)
+            assert errors[0].endswith("(error 1815)")
+            with pytest.raises(StepError, match="3707"):
+                clone(read_only=False)
+            assert step.wait(60) == 0 and "for-one-clone" not in log.read_text()
+        finally:
+            step.kill()
+            step.wait()
+        server.process.wait(120)
+        server.start()
+        server.wait()
+        assert contents(COPY) == expected != {}
+        assert sql(COPY, "SELECT encryption FROM information_schema.innodb_tablespaces WHERE name = 'shop/cards'") == [
+            ("Y",)
+        ]
