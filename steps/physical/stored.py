@@ -109,7 +109,7 @@ class Recording:
 
     @property
     def disk_bytes(self) -> int:
-        """The approximate size of the restored data directory. Each stage reports the total so far."""
+        """The approximate size of the restored data directory with its redo log. Each stage repeats this total."""
         return max((state.disk for state in self.stages.values()), default=0)
 
     def to_json(self) -> dict[str, Any]:

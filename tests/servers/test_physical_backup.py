@@ -79,7 +79,7 @@ def test_server_that_clones_the_donor_has_the_data_and_gtids_of_the_source(store
         assert (donor.completed, donor.stage, donor.failure, donor.sent) == (1, "DONE", None, donor.total)
         assert len(donor.playbacks) == 1
     size = sum(path.stat().st_size for path in data.rglob("*") if path.is_file())
-    assert stored.recording.disk_bytes == pytest.approx(size, rel=0.2)
+    assert size <= stored.recording.disk_bytes <= size + sql(SOURCE, "SELECT @@innodb_redo_log_capacity")[0][0]
     with clone_server(tmp_path / "copy", COPY, data):
         assert contents(COPY) == contents(SOURCE) != {}
         assert gtids(COPY) == stored.manifest.gtid_executed == stored.manifest.gtid_after != ""
