@@ -65,6 +65,7 @@ def test_only_a_table_that_crashes_the_server_twice_is_reported_as_corrupt(tmp_p
     with clone_server(tmp_path / "copy", COPY, settings=CLONING + "innodb_buffer_pool_load_at_startup=OFF\n") as server:
         for name in names:
             fill(COPY, f"shop.{name}", 1)
+        sql(COPY, "FLUSH ENGINE LOGS")
         query, kills = physical.query, [server.kill]
 
         def kill_once(connection, statement):
@@ -114,10 +115,8 @@ def test_server_with_its_own_keyring_clones_an_encrypted_table_from_serve_backup
         mysql = with_keyring(installed, place)
         monkeypatch.setattr(packages, "find", lambda: mysql)
 
-    def clone(*, read_only):
-        settings = {"path": str(folder / "keys"), "read_only": read_only}
-        (folder / "plugins" / "component_keyring_file.cnf").write_text(json.dumps(settings))
-        sql(COPY, "ALTER INSTANCE RELOAD KEYRING", f"SET GLOBAL clone_valid_donor_list = '{DONOR}:3307'")
+    def clone():
+        sql(COPY, f"SET GLOBAL clone_valid_donor_list = '{DONOR}:3307'")
         sql(COPY, f"CLONE INSTANCE FROM root@'{DONOR}':3307 IDENTIFIED BY 'for-one-clone'")
 
     monkeypatch.setenv(*next(iter(KEY.items())))
@@ -138,14 +137,22 @@ def test_server_with_its_own_keyring_clones_an_encrypted_table_from_serve_backup
         step = subprocess.Popen(command, env=environment | {"TIPHYS_DONOR_PASSWORD": "for-one-clone"}, stderr=output)
         try:
             eventually(lambda: "clone-offered" in log.read_text(), "the donor")
+            (folder / "keys.backup").mkdir()  # The keyring cannot write if this name is taken.
             with pytest.raises(StepError, match="1815"):
-                clone(read_only=True)
+                clone()
             errors = []
             with session(COPY, 3306, ROOT) as connection:
                 assert not recipient.watch_clone(connection, f"{DONOR}:3307", errors.append)
             assert errors[0].endswith("(error 1815)")
+            (folder / "keys.backup").rmdir()
+            # MySQL writes the new master key even to a read_only keyring, so a restore must not share one.
+            settings = {"path": str(folder / "keys"), "read_only": True}
+            (folder / "plugins" / "component_keyring_file.cnf").write_text(json.dumps(settings))
+            sql(COPY, "ALTER INSTANCE RELOAD KEYRING")
+            before = (folder / "keys").read_text()
             with pytest.raises(StepError, match="3707"):
-                clone(read_only=False)
+                clone()
+            assert (folder / "keys").read_text() != before
             assert step.wait(60) == 0 and "for-one-clone" not in log.read_text()
         finally:
             step.kill()

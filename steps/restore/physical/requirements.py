@@ -118,6 +118,7 @@ def _keyring_problem(keyring: Mapping[str, Any] | None) -> str:
         return "the cluster would have no keyring"
     for kind in ("file", "encryptedFile"):
         if lookup(keyring, kind, "readOnly"):
+            # `like` keeps the source's file in this case, and MySQL writes to it if the volume allows that.
             return f"keyring.{kind}.readOnly is set"
         for volume, source in (lookup(keyring, kind, "storage") or {}).items():
             if volume in _READ_ONLY_VOLUMES or lookup(source, "readOnly"):
