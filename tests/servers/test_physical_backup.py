@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from ipaddress import ip_network
 from types import SimpleNamespace
 
 import pytest
@@ -41,6 +42,9 @@ from steps.physical.protocol import Stage
 from steps.physical.stored import DamagedObject
 from steps.physical.unpack import unpack
 from steps.prune_backups.retention import Decision
+from steps.restore.find_backup import find_backup as find_step
+from steps.restore.physical.seed import BACKUP_ANNOTATION
+from steps.restore.step import restore
 from steps.s3.inventory import list_uploads
 from steps.verify_backup.objects import check_objects
 from tiphys.fleet.stored import Manifests, StoredCluster
@@ -73,6 +77,9 @@ def test_server_that_clones_the_donor_has_the_data_and_gtids_of_the_source(store
     with serve(stored, DONOR) as donor:
         data = clone_from(donor, tmp_path / "data")
         assert (donor.completed, donor.stage, donor.failure, donor.sent) == (1, "DONE", None, donor.total)
+        assert len(donor.playbacks) == 1
+    size = sum(path.stat().st_size for path in data.rglob("*") if path.is_file())
+    assert size <= stored.recording.disk_bytes <= size + sql(SOURCE, "SELECT @@innodb_redo_log_capacity")[0][0]
     with clone_server(tmp_path / "copy", COPY, data):
         assert contents(COPY) == contents(SOURCE) != {}
         assert gtids(COPY) == stored.manifest.gtid_executed == stored.manifest.gtid_after != ""
@@ -121,6 +128,27 @@ def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored
         decrypt_files(stored.source, FolderTarget(tmp_path))
 
 
+@pytest.mark.parametrize("command", [find_step, restore], ids=lambda command: command.name)
+def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, monkeypatch, command):
+    name = stored.manifest.name
+    begun = {"metadata": {"annotations": {BACKUP_ANNOTATION: name}}, "spec": {}}
+    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: begun)
+    monkeypatch.setattr("steps.kube.client.connect", lambda _: kube)
+    monkeypatch.setattr("steps.restore.step.on_primary", lambda *_: sys.exit(f"continued {name}"))
+    monkeypatch.setattr("steps.restore.find_backup._physical_outputs", lambda *_, **__: sys.exit(f"continued {name}"))
+    for variable, value in s3_environment(bucket).items():
+        monkeypatch.setenv(variable, value)
+
+    def run(source):
+        options = ["--namespace=tiphys", "--cluster=copy", "--backup=latest", f"--from-cluster={source}"]
+        command.function(**command.make_context("step", options + ["--create=true"] * (command is restore)).params)
+
+    with pytest.raises(SystemExit, match=f"continued {name}"):
+        run(stored.manifest.cluster)
+    with pytest.raises((Refused, SystemExit), match=f"unfinished restore of {name}.*not of tiphys/other"):
+        run("other")
+
+
 def test_donor_refuses_a_wrong_password_and_a_connection_without_tls(stored, tmp_path):
     with serve(stored, DONOR) as donor:
         for options in ({"password": "wrong"}, {"clause": "REQUIRE NO SSL"}):
@@ -129,6 +157,19 @@ def test_donor_refuses_a_wrong_password_and_a_connection_without_tls(stored, tmp
         assert donor.stage == ""
         with session(DONOR, donor.port, donor.credentials) as connection:
             assert ("clone", "ACTIVE", "", "mysql_clone.so", "GPL") in query(connection, "SHOW PLUGINS")
+
+
+def test_donor_refuses_the_right_password_from_another_address(stored, tmp_path, capsys):
+    with serve(stored, DONOR) as donor:
+        donor.allowed = [ip_network("192.0.2.1")]
+        with pytest.raises(StepError, match="may not clone this backup"):
+            clone_from(donor, tmp_path / "data")
+        # The server listens on SOURCE, but connects from 127.0.0.1.
+        assert (donor.stage, donor.refused) == ("", {"127.0.0.1"})
+        assert "clone-client-refused" in capsys.readouterr().err
+        donor.allowed = [ip_network("127.0.0.1")]
+        with session(DONOR, donor.port, donor.credentials) as connection:
+            assert query(connection, "SHOW PLUGINS")
 
 
 def test_damaged_object_stops_clone_and_unpacking_with_its_name(stored, bucket, tmp_path):

@@ -3,22 +3,30 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 from types import SimpleNamespace
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
 from steps.dumps.catalog import Backup, Catalog
 from steps.dumps.manifest import Manifest
 from steps.dumps.source_settings import SourceSettings
-from steps.errors import Refused, StepError
+from steps.errors import BadParameters, Refused, StepError, Temporary
+from steps.mysql.cluster_copy import copy_of
 from steps.mysql.gtid import GtidSet
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster
+from steps.mysql.source_spec import SourceSpec
 from steps.physical.protocol import VERSION, Stage, State
 from steps.physical.stored import Recording
 from steps.recover_table.request import Request
+from steps.restore.physical import seed, step
 from steps.restore.physical.baseline import cloned_gtids
 from steps.restore.physical.choice import FINISHED_ANNOTATION, NewCluster, unfinished_backup
 from steps.restore.physical.requirements import mycnf_of, spec_problems, version_of, version_problems
 from steps.restore.physical.seed import BACKUP_ANNOTATION
+from steps.restore.rows import Target
+from steps.verify_backup import record
+from steps.verify_backup.restore import verify_restore
+from steps.verify_backup.verdict import judge
 
 OLD, NEW = "aaaaaaaa-0000-0000-0000-000000000001", "bbbbbbbb-0000-0000-0000-000000000002"
 
@@ -111,3 +119,108 @@ def test_latest_passes_over_a_physical_backup_that_cannot_serve_the_request(monk
     catalog.backups.remove(dump)
     with pytest.raises(Refused, match=r"files is a physical backup.*recover-table"):
         new.candidates("latest", "shop")
+
+
+def idle_donor(**values):
+    idle = {"total": 100, "sent": 0, "playbacks": {}, "refused": set(), "failure": None, "recipient_error": 0}
+    return SimpleNamespace(**idle | values, host="10.0.0.1", port=3307, check=lambda: None)
+
+
+def wait_for_clone(donor, *pods):
+    """Wait for up to 10 s without progress, for a cluster that has these pods."""
+    kube = SimpleNamespace(cluster=lambda _: {"metadata": {}}, servers=lambda _: list(pods))
+    return seed._wait_for_group(kube, "copy", SimpleNamespace(manifest=backup()), donor, 10)
+
+
+def test_only_the_current_first_pod_and_the_configured_networks_may_clone(fast_clock, monkeypatch):
+    def allowed(**addresses):
+        pods = [{"metadata": {"name": f"copy-{key[-1]}"}, "status": {"podIP": ip}} for key, ip in addresses.items()]
+        with pytest.raises(StepError, match=r"refused connections from 127\.0\.0\.6.*clone-networks"):
+            wait_for_clone(donor, *pods)
+        return set(map(str, donor.allowed))
+
+    donor = idle_donor(refused={"127.0.0.6"})
+    monkeypatch.setattr(seed, "root_credentials", Mock(side_effect=Temporary("no Secret")))
+    assert allowed(pod0="10.1.0.5", pod1="10.1.0.6") == {"10.1.0.5/32"}
+    assert allowed(pod0="127.9.0.5") == {"127.9.0.5/32", "127.0.0.1/32"}
+    assert allowed() == set()
+    monkeypatch.setenv("TIPHYS_CLONE_NETWORKS", "127.0.0.6, 10.2.0.1/16")
+    assert allowed(pod0="10.1.0.7") == {"10.1.0.7/32", "127.0.0.6/32", "10.2.0.0/16"}
+    monkeypatch.setenv("TIPHYS_CLONE_NETWORKS", "mesh")
+    with pytest.raises(BadParameters, match="clone-networks is invalid: 'mesh'"):
+        wait_for_clone(donor)
+
+
+def copy_in_attempts(monkeypatch, donor, *lengths):
+    """Simulate clones that each receive one byte per poll, up to their length. The last one succeeds."""
+
+    def states():
+        for number, length in enumerate(lengths):
+            donor.playbacks[number] = None
+            for donor.sent in range(length):
+                yield "the clone has not finished"
+        yield Target("10.1.0.5", None)
+
+    monkeypatch.setattr(seed, "_advance", Mock(side_effect=states()))
+
+
+def test_restarted_clone_extends_the_deadline(fast_clock, monkeypatch):
+    copy_in_attempts(monkeypatch, donor := idle_donor(), 90, 100)
+    assert wait_for_clone(donor).host == "10.1.0.5"
+
+
+def test_clone_that_keeps_restarting_is_given_up(fast_clock, monkeypatch):
+    copy_in_attempts(monkeypatch, donor := idle_donor(), *[2] * 8)
+    with pytest.raises(StepError, match="restarted its clone 6 times"):
+        wait_for_clone(donor)
+
+
+@pytest.mark.parametrize(("sent", "outcome", "sound"), [(0, "INVALID", None), (100, "FAIL", False)])
+def test_timeout_counts_against_a_backup_only_after_data_was_sent(
+    fast_clock, monkeypatch, tmp_path, sent, outcome, sound
+):
+    at = record.now()
+    order = record.VerificationRequest("run", "ns", "shop", "b", "s3://b", "full", at, method="physical")
+    (tmp_path / "order").write_bytes(record.dump_record(order))
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    monkeypatch.setattr("steps.kube.client.connect", lambda _: None)
+    monkeypatch.setattr("steps.verify_backup.restore.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
+    restored = record.load_record(record.RestoreResult, verify_restore.function("ns", tmp_path / "order").restoration)
+    scratch = record.ScratchTimes("scratch", at, at, "8.4.2", 1)
+    result = judge(order, record.ObjectsResult(1, 1, 1), scratch, restored, None, ended_at=at)
+    assert (result.outcome.name, result.sound) == (outcome, sound)
+
+
+@pytest.mark.parametrize("kind", ["file", "encryptedFile"])
+@pytest.mark.parametrize(
+    ("keyring", "problem"),
+    [
+        ({"readOnly": True, "storage": {"emptyDir": {}}}, "readOnly is set"),
+        ({"storage": {"secret": {"secretName": "keys"}}}, "read-only secret volume"),
+        ({"storage": {"configMap": {"name": "keys"}}}, "read-only configMap volume"),
+        ({"storage": {"persistentVolumeClaim": {"claimName": "keys", "readOnly": True}}}, "read-only persistent"),
+    ],
+)
+def test_read_only_keyring_is_refused_only_for_encrypted_tablespaces(kind, keyring, problem):
+    assert problem in problems(backup(encrypted=1), keyring={kind: keyring})
+    assert problems(backup(), keyring={kind: keyring}) == ""
+
+
+@pytest.mark.parametrize("name", ["shop", "copy"])
+def test_new_cluster_does_not_write_the_keyring_file_of_its_source(monkeypatch, name):
+    resource = new_cluster("shop", ClusterRequest(1, 0))
+    resource["spec"]["keyring"] = {"file": {"fileName": "keys", "storage": {"nfs": {"server": "nas", "path": "/"}}}}
+    built = []
+    for dependency in ("client", "Bucket", "read_lease", "open_backup", "tls"):
+        monkeypatch.setattr(step, dependency, MagicMock())
+    monkeypatch.setattr(NewCluster, "plan", lambda new, _: (new.wanted, SourceSpec.of(resource)))
+    monkeypatch.setattr(step, "checked_copy", lambda _, name, source, wanted, __: copy_of(source, name, wanted))
+    monkeypatch.setattr(step, "seed", lambda *arguments: built.extend(arguments[-1]()))
+    step.clone_backup.function("other", name, "b", "backup", 1, 0, "5Gi", None, None, "test", "allowed")
+    assert built[0]["spec"]["keyring"]["file"]["fileName"] == f"keys-{name}"
+
+
+def test_timeout_names_the_last_clone_error(fast_clock, monkeypatch):
+    monkeypatch.setattr(seed, "_advance", lambda *arguments: arguments[-1]("No key (error 1815)") or "waiting")
+    with pytest.raises(StepError, match=r"last clone error was: No key \(error 1815\)"):
+        wait_for_clone(idle_donor())

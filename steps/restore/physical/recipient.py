@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -35,10 +36,11 @@ def hold_back(connection: Any) -> None:
     query(connection, "SET PERSIST_ONLY skip_replica_start = ON")
 
 
-def watch_clone(connection: Any, donor: str) -> bool:
+def watch_clone(connection: Any, donor: str, on_failure: Callable[[str], None]) -> bool:
     """Return whether the server has restarted with the cloned data.
 
-    If the server is still cloning from the donor of an earlier attempt, that clone is killed.
+    If the server is still cloning from the donor of an earlier attempt, that clone is killed. If its last clone
+    failed, the error is passed to `on_failure`.
 
     Raises:
         StepError: The server rejected the backup.
@@ -59,6 +61,8 @@ def watch_clone(connection: Any, donor: str) -> bool:
                 f"The new server rejected the backup: {message} (error {number}). Delete the cluster and its volume, "
                 "and restore again with the source's image, settings and volume size (like=backup)."
             )
+        if state == "Failed":
+            on_failure(f"{message} (error {number})")
         return bool(state == "Completed")
     return False
 
@@ -104,7 +108,7 @@ def admit_operator(connection: Any, operator: Credentials) -> None:
 
 
 def remove_source_state(target: Target, manifest: Manifest) -> None:
-    """Drop the source cluster's internal accounts and channels, and re-enable the events that ran on its primary."""
+    """Drop the source cluster's internal accounts and channels, and enable only the events that ran on its primary."""
     enabled = {tuple(event) for event in (manifest.physical or {}).get("enabledEvents", ())}
     with target.session() as connection:
         remove_channels(connection)
@@ -112,7 +116,8 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
         for account in query(connection, _FOREIGN_ACCOUNTS):
             query(connection, f"DROP USER {sql_account(account)}")
         for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
-            if event[2].endswith("SIDE_DISABLED"):  # A backup taken from a secondary has this status for every event.
+            # A secondary's events are REPLICA_SIDE_DISABLED, or ENABLED if it created them while it was the primary.
+            if event[2].endswith("SIDE_DISABLED") or (event[2] == "ENABLED" and event[:2] not in enabled):
                 alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")
 
 

@@ -13,6 +13,7 @@ import errno
 import os
 import socket
 import threading
+from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
@@ -33,7 +34,7 @@ from steps.physical.donor import PORT, Donor, serve
 from steps.physical.stored import PARAMETERS, PhysicalBackup
 from steps.polling import now, poll
 from steps.restore.grants import allow_partial_revokes
-from steps.restore.physical import recipient
+from steps.restore.physical import access, recipient
 from steps.restore.physical.baseline import cloned_gtids, save_baseline
 from steps.restore.physical.nodes import node_architectures
 from steps.restore.physical.requirements import ARCHITECTURE_LABEL, architecture, refusal, spec_problems
@@ -48,6 +49,12 @@ It is used while `rootPassword` is set to the password from the backup.
 """
 STALL_SECONDS = 1800.0
 """How long a restore may go without progress. It must cover image pulls and crash recovery after the clone."""
+MAX_RESTARTS = 5
+"""How often the server may start its clone from the beginning again in one attempt of the step."""
+
+
+class NotStarted(StepError):
+    """A server failed to start or to begin its clone, which says nothing about the backup."""
 
 
 class HeldBackup(PhysicalBackup):
@@ -133,14 +140,15 @@ def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         probe.connect((api, 443))  # Connecting a UDP socket only selects a route and sends nothing.
         host = probe.getsockname()[0]
+    allowed = access.configured_networks()
     with ExitStack() as stack:
         try:
-            donor = stack.enter_context(serve(backup, host, PORT, login))
+            donor = stack.enter_context(serve(backup, host, PORT, login, allowed))
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
                 raise
             # Use any free port. The default port can be taken on the local platform, where all pods share one IP.
-            donor = stack.enter_context(serve(backup, host, 0, login))
+            donor = stack.enter_context(serve(backup, host, 0, login, allowed))
         yield donor
 
 
@@ -195,37 +203,60 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     While waiting, run the SQL that the server needs in each phase of the clone.
     """
     bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
+    errors: deque[str] = deque(maxlen=1)
+    failure: type[StepError] = NotStarted
     for _ in (attempts := poll(seconds, interval=0.5)):
         # Ignore a temporary S3 failure, because the recipient reconnects and resumes by itself.
         if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
-            state = _advance(kube, name, backup, f"{donor.host}:{donor.port}")
+            state = _advance(kube, name, backup, donor, errors.append)
         except Temporary as error:
             state = str(error)
         if isinstance(state, Target):
             bar.finish()
             return state
-        if donor.sent > bar.done:
+        if change := donor.sent - bar.done:  # The change is negative if the server has restarted its clone.
             attempts.deadline = now() + seconds
-            bar.advance(donor.sent - bar.done)
+            bar.advance(change)
+            failure = TimedOut
         if state != logged:
             log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
+        if (restarts := len(donor.playbacks) - 1) > MAX_RESTARTS:
+            problem = f"restarted its clone {restarts} times"
+            break
+    else:
+        problem = f"made no progress for {seconds:.0f} s"
     donor.check()
-    raise TimedOut(
-        f"{name} made no progress for {seconds:.0f} s: {logged}. Check the log of the container sidecar in pod "
-        f"{pod_name(name, 0)}, and that the pod may connect to port {donor.port} of this step. Then run it again."
+    error_text = errors[0] if errors else donor.recipient_error
+    last = f" Its last clone error was: {error_text}." if error_text else ""
+    raise failure(f"{name} {problem}: {logged}.{last} {_advice(name, donor)}")
+
+
+def _advice(name: str, donor: Donor) -> str:
+    advice = (
+        f"Check the log of the container sidecar in pod {pod_name(name, 0)}, and that the pod may connect to port "
+        f"{donor.port} of this step."
     )
+    if refused := sorted(donor.refused.copy()):
+        advice += (
+            f" The step refused connections from {', '.join(refused[:5])}. If a service mesh or NAT gives that address "
+            f"to the pod's connections, add it to {access.SETTING} in the ConfigMap tiphys-settings."
+        )
+    return f"{advice} Then run it again."
 
 
-def _advance(kube: Kube, name: str, backup: HeldBackup, donor: str) -> Target | str:
+def _advance(
+    kube: Kube, name: str, backup: HeldBackup, donor: Donor, on_failure: Callable[[str], None]
+) -> Target | str:
     """Run the SQL that the first server needs in its current phase of the clone.
 
     Return the server once it is the primary. Until then, return a description of what the restore is waiting for.
     """
     cluster, pods = kube.cluster(name), kube.servers(name)
+    donor.allowed = access.allowed_networks(next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None))
     if is_rejected(cluster) and not pods:
-        raise StepError(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
+        raise NotStarted(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
     if not (address := server_addresses(pods).get(pod_name(name, 0))):
         return (pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))) or "the first server has not started"
     current, values = root_credentials(kube, cluster), kube.secret(cluster["spec"]["secretName"])
@@ -241,7 +272,7 @@ def _advance(kube: Kube, name: str, backup: HeldBackup, donor: str) -> Target | 
             return (
                 "the group has no primary" if query(connection, "SELECT @@read_only")[0][0] else Target(address, root)
             )
-        if not recipient.watch_clone(connection, donor):
+        if not recipient.watch_clone(connection, f"{donor.host}:{donor.port}", on_failure):
             return "the clone has not finished"
         recipient.remove_channels(connection)
         conditions = {each["type"]: each["status"] for each in lookup(pods[0], "status", "conditions") or ()}
