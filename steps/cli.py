@@ -74,6 +74,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     ),
     "scale-cluster": ("steps.scale_cluster.step:scale_cluster", "Change the number of servers and routers."),
     "schedule-binlogs": ("steps.schedule_binlogs.step:schedule_binlogs", "Keep the binlog archivers running."),
+    "serve-backup": ("steps.backup.unpack:serve_backup", "Let a server clone a physical backup."),
     "set-config": ("steps.set_config.step:set_config", "Set server variables on all members."),
     "set-topology": ("steps.set_topology.step:set_topology", "Switch between single-primary and multi-primary mode."),
     "start-for-clusters": (

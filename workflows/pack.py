@@ -33,6 +33,7 @@ from steps.declare import INPUTS, OUTPUTS, StepCommand
 from steps.dumps import encryption
 from steps.mysql import tls
 from steps.parameters import Parameter as StepParameter
+from steps.restore.physical import access
 from steps.s3 import settings as s3_settings
 from workflows import metrics, sizes
 from workflows.notify import add_notifications
@@ -117,6 +118,7 @@ def container(
         ]
     if backup_key:
         environment += [_variable(name, encryption.SECRET, key) for name, key in encryption.VARIABLES.items()]
+        environment.append(_variable(access.VARIABLE, s3_settings.CONFIG_MAP, access.SETTING))
     retry = None
     if retry_when is not None:
         backoff = Backoff(duration="2s", factor=IntOrString(root="2"))

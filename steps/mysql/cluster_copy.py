@@ -43,7 +43,7 @@ def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
         spec["mycnf"] = "".join(f"{line.raw}\n" for line in lines if not _IDENTITY_SETTINGS.fullmatch(line.name))
     if name != source.name:
         _rename_labels(spec, source.name, name)
-        _separate_keyring(spec, name)
+        separate_keyring(spec, name)
         annotations = lookup(spec, "service", "annotations") or {}
         for key in [key for key in annotations if _ADDRESS_ANNOTATION.search(key)]:
             del annotations[key]
@@ -162,7 +162,7 @@ def _rename_labels(spec: dict[str, Any], old: str, new: str) -> None:
             value["values"] = [renamed.get((str(value.get("key")), str(item)), item) for item in value["values"]]
 
 
-def _separate_keyring(spec: dict[str, Any], name: str) -> None:
+def separate_keyring(spec: dict[str, Any], name: str) -> None:
     """Give the copy its own keyring file, because servers that write to the same file overwrite each other's keys."""
     for kind in ("file", "encryptedFile"):
         keyring = lookup(spec, "keyring", kind)

@@ -11,7 +11,7 @@ Object = dict[str, Any]
 
 SETTINGS = "tiphys-settings"
 KILL_SWITCH = "drills"
-OPTIONAL_SETTINGS = ("s3-prefix", "mysql-tls-verify")
+OPTIONAL_SETTINGS = ("s3-prefix", "mysql-tls-verify", "clone-networks")
 """Settings that the schema allows even if no manifest refers to them."""
 
 # These patterns avoid lookahead, because Helm 3 and 4 evaluate them with Go's regexp package.

@@ -281,6 +281,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:

@@ -242,6 +242,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
@@ -443,6 +449,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
@@ -632,6 +644,12 @@ spec:
               secretKeyRef:
                 name: tiphys-backup-key
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:

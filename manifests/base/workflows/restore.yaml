@@ -345,6 +345,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
@@ -582,6 +588,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
@@ -764,6 +776,12 @@ spec:
               secretKeyRef:
                 name: tiphys-backup-key
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
@@ -1079,6 +1097,12 @@ spec:
               secretKeyRef:
                 name: tiphys-backup-key
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:

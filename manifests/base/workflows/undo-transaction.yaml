@@ -235,6 +235,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
         image: ghcr.io/tiphys/step:0.2.0
@@ -487,6 +493,12 @@ spec:
               secretKeyRef:
                 name: tiphys-backup-key
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'

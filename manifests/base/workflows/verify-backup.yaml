@@ -330,6 +330,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
@@ -782,6 +788,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
@@ -972,6 +984,12 @@ spec:
                 name: tiphys-backup-key
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:
           limits:
@@ -1150,6 +1168,12 @@ spec:
               secretKeyRef:
                 name: tiphys-backup-key
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
         image: ghcr.io/tiphys/step:0.2.0
         resources:

@@ -18,7 +18,7 @@ from steps.errors import Refused
 from steps.kube import client
 from steps.kube.client import Object
 from steps.mysql import tls
-from steps.mysql.cluster_copy import _separate_keyring
+from steps.mysql.cluster_copy import separate_keyring
 from steps.mysql.connection import query
 from steps.mysql.innodbcluster import (
     CREATED_BY_ANNOTATION,
@@ -95,7 +95,7 @@ def clone_backup(
             resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
             if source and source.name == cluster:
                 # A source of the same name may be running in another namespace, and a clone needs none of its keys.
-                _separate_keyring(resource["spec"], cluster)
+                separate_keyring(resource["spec"], cluster)
             # This call raises Refused if later steps would be unable to verify the cluster's certificates.
             tls.trust_for(kube, resource)
             if run:

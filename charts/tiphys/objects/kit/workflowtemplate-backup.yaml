@@ -282,6 +282,12 @@ spec:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:

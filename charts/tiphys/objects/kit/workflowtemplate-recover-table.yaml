@@ -243,6 +243,12 @@ spec:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:
@@ -444,6 +450,12 @@ spec:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:
@@ -633,6 +645,12 @@ spec:
               secretKeyRef:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
         image: '@IMAGE@'
         resources:

@@ -346,6 +346,12 @@ spec:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:
@@ -583,6 +589,12 @@ spec:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:
@@ -765,6 +777,12 @@ spec:
               secretKeyRef:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
         image: '@IMAGE@'
         resources:
@@ -1080,6 +1098,12 @@ spec:
               secretKeyRef:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
         image: '@IMAGE@'
         resources:

@@ -331,6 +331,12 @@ spec:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:
@@ -783,6 +789,12 @@ spec:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:
@@ -973,6 +985,12 @@ spec:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
                 optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
+                optional: true
         image: '@IMAGE@'
         resources:
           limits:
@@ -1151,6 +1169,12 @@ spec:
               secretKeyRef:
                 name: '@BACKUP_KEY_SECRET@'
                 key: previous
+                optional: true
+          - name: TIPHYS_CLONE_NETWORKS
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: clone-networks
                 optional: true
         image: '@IMAGE@'
         resources:
