@@ -43,6 +43,7 @@ from steps.physical.stored import DamagedObject
 from steps.physical.unpack import unpack
 from steps.prune_backups.retention import Decision
 from steps.restore.find_backup import find_backup as find_step
+from steps.restore.physical.recipient import remove_channels
 from steps.restore.physical.seed import BACKUP_ANNOTATION
 from steps.restore.step import restore
 from steps.s3.inventory import list_uploads
@@ -189,6 +190,18 @@ def test_damaged_object_stops_clone_and_unpacking_with_its_name(stored, bucket, 
             pass
     finally:
         bucket.put(key, content)
+
+
+def test_channels_of_the_source_are_removed_but_not_those_of_a_running_mysql_shell(original):
+    # MySQL Shell 9.6.0 had these two channels while Oracle's operator created a group on a cloned server.
+    shell = {"mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__"}
+    with session(SOURCE, 3306, ROOT) as connection:
+        for channel in (*shell, "upstream"):
+            query(connection, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1' FOR CHANNEL %s", [channel])
+        remove_channels(connection)
+        left = query(connection, "SELECT channel_name FROM performance_schema.replication_connection_status")
+        query(connection, "RESET REPLICA ALL")
+    assert {channel for (channel,) in left} == shell
 
 
 def test_unpacking_refuses_a_directory_that_is_not_empty(stored, tmp_path):

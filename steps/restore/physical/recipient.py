@@ -18,6 +18,8 @@ from steps.restore.rows import Target
 METADATA = "mysql_innodb_cluster_metadata"
 _INCOMPATIBLE = frozenset({*range(3864, 3874), 1021, 1114, 3675})
 """CLONE errors that a retry cannot fix: a mismatched version, platform or setting, a missing plugin, or a full disk."""
+_SHELL_CHANNELS = ("mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__")
+"""Temporary channels that MySQL Shell uses while it creates a group. The creation fails if the first one is removed."""
 _FOREIGN_ACCOUNTS = rf"""
 SELECT user, host FROM mysql.user WHERE (user LIKE 'mysql\_innodb\_cluster\_%' OR user = 'tiphys_binlogs')
 AND CAST(user AS BINARY) NOT IN (
@@ -73,7 +75,7 @@ def remove_channels(connection: Any) -> None:
     They contain the source's replication passwords, and MySQL Shell refuses a server that has such channels.
     """
     for (channel,) in query(connection, "SELECT channel_name FROM performance_schema.replication_connection_status"):
-        if not channel.startswith("group_replication_"):
+        if not channel.startswith("group_replication_") and channel not in _SHELL_CHANNELS:
             query(connection, "STOP REPLICA FOR CHANNEL %s", [channel])
             query(connection, "RESET REPLICA ALL FOR CHANNEL %s", [channel])
             log("channel-removed-after-clone", channel=channel)

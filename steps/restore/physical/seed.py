@@ -258,7 +258,8 @@ def _advance(
     if is_rejected(cluster) and not pods:
         raise NotStarted(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
     if not (address := server_addresses(pods).get(pod_name(name, 0))):
-        return (pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))) or "the first server has not started"
+        reason = pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))
+        return f"{pod_name(name, 0)}: {reason or 'has not started'}"
     current, values = root_credentials(kube, cluster), kube.secret(cluster["spec"]["secretName"])
     passwords = filter(None, [current.password, values.get(NEXT_PASSWORD), backup.root_account().password])
     logins = (replace(current, password=password) for password in dict.fromkeys(passwords))
