@@ -36,12 +36,12 @@ FLUSH_SHARE, MONITOR_SHARE = 0.4, 0.2
 The check interval is shorter because it takes two checks to detect a lagging member.
 """
 CATCH_UP_SHARE = 0.1
-"""Flush interval while catching up after a member switch, as a fraction of the maximum archive lag.
+"""Flush interval while the archiver catches up after switching members, as a fraction of the maximum lag.
 
 The interval is short because the switch itself has already delayed archiving.
 """
 AVOID_SECONDS = 600.0
-"""How long a member that disconnected or lagged is ranked below all other members, including the primary."""
+"""How long the archiver prefers any other member, even the primary, to one that disconnected or lagged."""
 GAP_SECONDS = 180.0
 """How long to wait for an unavailable server before recording a gap in the archive.
 
@@ -143,7 +143,7 @@ class Archiver:
 
     def _choose(self) -> tuple[MemberLog, MemberLog | None]:
         """Return the member to follow and the primary to compare it with. Record purged transactions as a gap."""
-        # Read this flag before checking the member, because the monitor thread may change it in the meantime.
+        # Copy `monitor.whole` now, because the monitor thread may change it while the member is being checked.
         all_online = self._monitor.whole
         if (member := self._best_member()) is None:
             raise Temporary(self._monitor.problem)
@@ -163,7 +163,7 @@ class Archiver:
             piece = Piece(
                 number=self._last.number + 1,
                 known=self._last.known | lost,
-                # Use the earliest time at which the lost transactions can have been committed.
+                # The commit times of the purged transactions are unknown, so use the earliest possible time.
                 newest=gap.after + timedelta.resolution,
                 gaps=(*self._last.gaps, gap),
             )
@@ -199,7 +199,7 @@ class Archiver:
                         caught_up = self._last.known.contains(member.executed)
                         share = FLUSH_SHARE if caught_up else CATCH_UP_SHARE
                         flush_at = time.monotonic() + self._max_lag * share
-                        # Treat the stream as resumed only after a piece was stored or the archive has caught up.
+                        # The stream counts as resumed only once a binlog piece is stored or the archive has caught up.
                         # Heartbeats do not prove progress, because the server also sends them before a corrupt event.
                         if self._last.number > begun_at or caught_up:
                             self._resume(stream)
@@ -224,11 +224,14 @@ class Archiver:
             self._flush()
 
     def _should_switch(self, pod: str) -> bool:
-        """Return whether to switch members. A switch is costly because the new member must search its log files."""
+        """Return whether the archiver should stream from a different member than `pod`.
+
+        A switch is costly, because the new member must search its binary log files for the starting position.
+        """
         best = self._best_member()
         followed = next((member for member in self._monitor.online if member.pod == pod), None)
         if best is None:
-            # Keep the current stream, because it may still work even though the servers reject new connections.
+            # No member can be queried. Keep streaming, because an established connection may still work.
             return False
         if followed is None:
             return True
@@ -237,7 +240,7 @@ class Archiver:
     def _handle_item(self, item: Transaction | Event, stream: BinlogStream, member: MemberLog) -> None:
         if isinstance(item, Event):
             if item.type == ROTATE:
-                # Start a new piece, because each binlog file has its own format description and logical clock.
+                # Start a new archive piece, because each binlog file has its own format description and logical clock.
                 self._flush()
                 name = item.data[HEADER.size + 8 : len(item.data) - stream.reader.checksum_bytes]
                 self._source = f"{member.pod}/{name.decode(errors='replace')}"
@@ -272,7 +275,7 @@ class Archiver:
                 self._abort_lost_uploads()
 
     def _abort_lost_uploads(self) -> None:
-        """Abort the multipart uploads that were left unfinished for binlog pieces that are already in the archive."""
+        """Abort any unfinished multipart upload for a binlog piece that has since been archived."""
         self._uploads_checked = True
         bucket, prefix = self._archive.bucket, f"{self._archive.prefix}files/"
         try:

@@ -27,7 +27,10 @@ class Bundler:
         self._written = {piece_number(key) for key in keys if is_bundle_key(key)}
 
     def write_missing(self, limit: int | None = None) -> int:
-        """Write up to `limit` bundles whose binlog pieces all exist, and return the number written."""
+        """Write up to `limit` missing bundles, and return the number written.
+
+        A bundle is written only after all of its binlog pieces have been archived.
+        """
         extent = self.archive.extent()
         starts = bundle_starts(range(extent.first.number, extent.last.number + 1))
         complete = (start for start in reversed(starts) if start + BUNDLE_PIECES - 1 <= extent.last.number)
@@ -40,7 +43,7 @@ class Bundler:
 
 @contextmanager
 def bundling(bucket: Bucket, namespace: str, cluster: str) -> Iterator[None]:
-    """Write bundles while the block runs. Errors are logged, and the next round retries."""
+    """Write bundles of binlog pieces in the background during the `with` block. Errors are logged and retried."""
     ended = threading.Event()
 
     def run() -> None:
@@ -64,5 +67,5 @@ def bundling(bucket: Bucket, namespace: str, cluster: str) -> Iterator[None]:
         yield
     finally:
         ended.set()
-        # There is no need to wait for the thread, because each bundle is written atomically in a single request.
+        # A short wait is enough. Each bundle is written in one request, so exiting cannot leave a partial bundle.
         thread.join(timeout=5)

@@ -54,9 +54,10 @@ def read_commits(member: MemberLog, credentials: Credentials, gtids: GtidSet) ->
 
 
 def latest_commit(member: MemberLog, credentials: Credentials, gtids: GtidSet) -> datetime | None:
-    """Return the commit time of the latest group transaction in `gtids` that the member has executed.
+    """Return the commit time of the latest transaction in `gtids` that the member has executed.
 
-    Returns None if the member has purged that transaction. Raises the same errors as `read_commits`.
+    Only GTIDs with the group's UUID are considered. Returns None if the member has purged that transaction. Raises the
+    same errors as `read_commits`.
     """
     intervals = (gtids & member.executed).parts.get(member.group)
     highest = GtidSet.of([Gtid(member.group, intervals[-1][1])] if intervals else [])

@@ -22,7 +22,7 @@ RECHECK_SECONDS = 600.0
 
 
 class MemberUnchecked(Temporary):
-    """Neither the chosen member nor the primary could be compared with the archive."""
+    """The archive could be compared neither with the member chosen for streaming nor with the primary."""
 
 
 class ForkGuard:
@@ -40,7 +40,7 @@ class ForkGuard:
         self.view = ""
 
     def eligible(self, online: Sequence[MemberLog]) -> Sequence[MemberLog]:
-        """Return the members that are not known to have diverged, or all members if none would remain."""
+        """Return the members that are not known to have diverged. If all of them have diverged, return them all."""
         now, view = time.monotonic(), group_view(online)
         self._differing = {key: since for key, since in self._differing.items() if now - since < RECHECK_SECONDS}
         return [member for member in online if (member.pod, view) not in self._differing] or online
@@ -83,10 +83,10 @@ class ForkGuard:
         return current, None if current.primary else primary
 
     def _mark_foreign_backups(self, primary: MemberLog, last: Piece) -> None:
-        """Mark the backups that contain transactions that the group lost before they were archived.
+        """Add backups to `History.foreign_backups` if they contain lost transactions.
 
-        The group will reuse the GTIDs of the lost transactions, so the archive must never be replayed on such a backup.
-        The backups are listed in `History.foreign_backups`.
+        A transaction is lost if it disappeared from the group before it was archived. The group will reuse its GTID, so
+        the archive must never be replayed on a backup that contains it.
         """
         bucket = self._archive.bucket
         history = read_archive(bucket, self._archive.prefix).history

@@ -1,4 +1,4 @@
-"""Finds or starts a cluster's binlog history, and ends that history after a fork."""
+"""Finds or starts a cluster's binlog history, and ends that history if the cluster diverges from it."""
 
 from __future__ import annotations
 
@@ -79,8 +79,8 @@ def open_history(
     known, newest = (gtids_of(start), start.begin) if start else (member.executed, member.time)
     if history.begun_by:
         history = replace(history, created=max(history.created, newest.replace(microsecond=0)))
-    # A newer backup with the same GTID set may still contain different transactions, so compare it with the primary.
-    # Backups with transactions that are not yet archived are compared later, by the archiver.
+    # A backup newer than `start` can have the same GTIDs but different transactions, so compare it with the primary.
+    # If a backup has transactions that are not archived yet, the archiver checks that backup later.
     passed = [backup for backup in takewhile(lambda backup: backup is not start, own) if gtids_of(backup) == known]
     if credentials and member.primary:
         foreign = (backup.name for backup in passed if compare_backup(member, credentials, backup).difference)
@@ -95,7 +95,10 @@ def open_history(
 
 
 def end_history(archive: Archive, reason: str, logs: Sequence[MemberLog], credentials: Credentials) -> None:
-    """Record that a fork has ended a binlog history. The next `open_history` call starts a new one."""
+    """Record that a binlog history has ended because the cluster diverged from it (a fork).
+
+    The next `open_history` call starts a new history.
+    """
     archive = read_archive(archive.bucket, archive.prefix)
     if archive.history.ended_by:
         return
@@ -111,8 +114,8 @@ def end_history(archive: Archive, reason: str, logs: Sequence[MemberLog], creden
 def _times_after_fork(extent: Extent, logs: Sequence[MemberLog], credentials: Credentials) -> Iterator[datetime]:
     """Yield upper bounds for the time at which the cluster diverged from its archive, based on the backups.
 
-    Older versions of the archiver did not detect divergence, and kept reporting the archive as up to date. Trusting
-    that status would make backups taken after the divergence look valid.
+    In earlier Tiphys releases, the archiver did not detect divergence and kept reporting the archive as up to date.
+    Trusting such a status would make backups taken after the divergence look valid.
     """
     last, history = extent.last, extent.archive.history
     primary = next((member for member in logs if member.primary), None)
@@ -130,7 +133,7 @@ def _is_same_lineage(archive: Archive, history: History) -> bool:
 
 
 def _successor(ended: History, fork: Fork, administrator: str) -> History:
-    """Return the binlog history that follows a fork.
+    """Return the binlog history that follows a fork (the point at which the cluster diverged from its archive).
 
     The new history starts at the earliest time at which the fork can have occurred. Its ID is derived from the old
     history and the fork, so a retry produces the same ID.
@@ -152,10 +155,11 @@ def _successor(ended: History, fork: Fork, administrator: str) -> History:
 def _can_continue(
     backup: Backup, history: History, member: MemberLog, logs: Sequence[MemberLog], credentials: Credentials | None
 ) -> bool:
-    """Return whether the archive can start at a backup.
+    """Return whether a new binlog archive can start at `backup`.
 
-    The members' binary logs must go back as far as the backup. If `credentials` are given, the commit times must also
-    show that the group has not reused the backup's GTIDs. After a fork, this second check is mandatory.
+    The members' binary logs must go back as far as the backup. If `credentials` are given, commit times are also
+    compared, to check that the group has not reused the backup's GTIDs. If the cluster has diverged from its previous
+    archive, that comparison is mandatory.
     """
     in_backup = gtids_of(backup)
     if not any(in_backup.contains(server.purged) for server in logs):
@@ -171,7 +175,8 @@ def _can_continue(
 def _parent(bucket: Bucket, history: History, member: MemberLog, origin: Backup | None) -> str:
     """Return the name of the newest binlog history from which a member inherited data, or an empty string.
 
-    A history qualifies if its group UUID appears in the GTIDs of the member or of the restored backup `origin`.
+    A history was inherited if its group UUID appears in the member's GTIDs or in the GTIDs of `origin`, which is the
+    backup that the cluster was restored from.
     """
     inherited = f"{member.executed},{origin.gtid_executed if origin else ''}"
     names = {(history.namespace, cluster) for cluster in bucket.folders(f"{FOLDER}/{history.namespace}/")}

@@ -30,7 +30,7 @@ The wait is needed because a secondary can commit a transaction slightly before 
 CLOCK_SKEW = timedelta(seconds=1)
 """Tolerated difference between the servers' clocks.
 
-A group takes longer than this to restart, so the tolerance cannot hide GTIDs that are reused after a restart.
+GTIDs that are reused after a restart are still detected, because a group takes longer than this to restart.
 """
 
 
@@ -131,7 +131,7 @@ def snapshot_deadline(backup: Backup) -> datetime:
 def _different_commit(member: MemberLog, credentials: Credentials, last: Piece) -> str:
     """Describe how a member's commit times differ from those in the archive, or return an empty string.
 
-    Only the last manifest is used, so no binlog file or encryption key is needed.
+    The check reads only the archive's newest manifest, so it needs no binlog file or encryption key.
     """
     times = read_commits(member, credentials, last.gtids).values()
     if times and last.first_commit and last.last_commit:
@@ -147,7 +147,7 @@ def _different_commit(member: MemberLog, credentials: Credentials, last: Piece) 
     if last.last_commit and not last.file and member.executed.contains(last.known):
         return "" if committed == last.last_commit else _describe(member, last.known, committed, last.last_commit)
     newest = max([last.newest, last.last_commit or last.newest, *(gap.found for gap in last.gaps)])
-    # Allow one extra second, because the first manifest may take its time from a backup, which records whole seconds.
+    # Allow one extra second, because `newest` may be a backup's start time, which is recorded in whole seconds.
     tolerance = timedelta(seconds=1) + CLOCK_SKEW
     return _describe(member, last.known, committed, newest) if committed > newest + tolerance else ""
 

@@ -69,10 +69,11 @@ class Monitor:
             self.refresh()
 
     def covered(self, known: GtidSet, view: str | None = None) -> list[datetime]:
-        """Return the times of the recent checkpoints that `known` covers.
+        """Return the recent times up to which the GTID set `known` is complete.
 
-        A checkpoint is covered if `known` contains every transaction that the group had committed by then. If `view` is
-        given, checkpoints from other group views are ignored, because their GTIDs may have been reused.
+        `known` is complete up to a time if it contains every transaction that the group had committed by then. If
+        `view` is given, only times recorded in that group view are returned, because GTIDs from other views may have
+        been reused.
         """
         checkpoints = [checkpoint for seen, checkpoint in self._checkpoints.copy() if view in (None, seen)]
         return [time for time, executed in checkpoints if known.contains(executed)]

@@ -73,7 +73,7 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
             if not watch.reason_to_end():
                 time.sleep(SETUP_RETRY_SECONDS)
     # After SIGTERM, fail so that Argo restarts the archiver at once.
-    # Otherwise archiving would pause for up to a minute, until the next scheduled run.
+    # If this step succeeded instead, archiving would pause until the next scheduled run, for up to a minute.
     if terminated():
         raise Temporary(
             f"The archiver was stopped after {transactions} transactions. The next archiver will resume from there."
@@ -109,9 +109,9 @@ class _ClusterWatch:
 
 
 def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring | None, max_lag: float) -> int:
-    """Set up the account and the binlog history, then archive until stopped or until setup is needed again.
+    """Set up the archiver's account and the binlog history, then start archiving.
 
-    Returns the number of transactions archived.
+    Archiving continues until it is stopped or the setup must be repeated. Returns the number of transactions archived.
     """
     addresses = watch.addresses()
     if watch.reason_to_end():

@@ -98,7 +98,7 @@ class Witness:
             if isinstance(item := next(self._items), Transaction):
                 self._times[item.gtid] = comparable_time(item)
             elif time.monotonic() > deadline:
-                # The primary may still be searching its log, so query it to see whether it has the transaction.
+                # The transaction has not arrived in time. Ask the primary whether it has the transaction at all.
                 logs = [
                     member for member in read_logs({primary.pod: primary.address}, self._credentials) if member.online
                 ]

@@ -76,7 +76,7 @@ class Archive:
         return f"{self.key_prefix('files', number)}-{secrets.token_hex(4)}.binlog.zst"
 
     def save_history(self) -> None:
-        """Publish the binlog history to readers. Its first piece must already exist."""
+        """Make the binlog history visible to readers. Its first binlog piece must already have been written."""
         self.bucket.put(self.prefix + HISTORY, encode(self.history.document()))
 
     def save_status(self, status: Status) -> None:
@@ -91,10 +91,11 @@ class Archive:
         self.bucket.holder(self.prefix + HISTORY).put(self.prefix + START, content)
 
     def continue_under_prefix(self) -> None:
-        """Prepare to continue a binlog history under the bucket's key prefix, if it is currently stored outside it.
+        """Prepare to continue a binlog history under the bucket's configured key prefix.
 
-        The last piece and `history.json` are copied under the prefix. If the older pieces later become inaccessible,
-        the objects under the prefix still form a valid history.
+        This applies only to a history that was written without the prefix. Its `history.json` and its newest binlog
+        piece are copied under the prefix. The copies form a valid history even if the unprefixed objects become
+        inaccessible.
         """
         bucket = self.bucket
         if bucket.unprefixed is None or self.prefix + HISTORY in bucket.own.keys(self.prefix + HISTORY):
@@ -132,7 +133,7 @@ class Archive:
 
         Unreadable manifests at the start are skipped, so that they affect only the backups that need them.
         """
-        # Read the status first. If it were read after the pieces, it could cover newer pieces than those found here.
+        # Read the archiver's status before the manifests, so that the status is never newer than the last manifest.
         status = self.status()
         while True:
             start = self.start().piece
@@ -140,7 +141,7 @@ class Archive:
                 last = self.piece(self.last_number(max(start, status.piece if status else 0)))
                 first, damage = self.first_readable(start, last.number)
             except DamagedArchive as error:
-                # A concurrent prune run may have deleted the manifest.
+                # The error may mean that a concurrent prune run has deleted the manifest.
                 # If pruning has moved the start of the archive, retry instead of failing.
                 if self.start().piece == start:
                     raise DamagedArchive(
@@ -172,8 +173,8 @@ class Archive:
     def last_number(self, at_least: int) -> int:
         """Return the number of the newest binlog piece. `at_least` is the number of a piece that is known to exist."""
         prefix = f"{self.prefix}pieces/"
-        # After a binlog history has moved under the bucket's key prefix, pieces written outside it must be ignored.
-        # List only the part of the bucket that has history.json.
+        # Once a binlog history has moved under the bucket's key prefix, later writes outside the prefix are ignored.
+        # The listing therefore covers only the location (prefixed or unprefixed) that contains history.json.
         layer = self.bucket.holder(self.prefix + HISTORY)
         # Start listing at piece `at_least`. In a versioned bucket, listing the delete markers of pruned pieces is slow.
         page = list_page(layer, prefix, self.manifest_key(at_least), _RECENT_PIECES)
@@ -182,9 +183,9 @@ class Archive:
         return max([at_least, *(piece_number(entry.key) for entry in page if is_piece_key(entry.key))])
 
     def first_readable(self, start: int, last: int) -> tuple[Piece, str]:
-        """Return the first readable manifest at or after `start`.
+        """Return the first readable manifest among the binlog pieces `start` to `last`, and an error message.
 
-        The second value is an error message if an unreadable manifest was skipped, and is otherwise empty.
+        The message is empty unless an unreadable manifest was skipped.
 
         Raises:
             DamagedArchive: No manifest up to `last` can be read.
@@ -212,7 +213,10 @@ class Archive:
 
 @dataclass(frozen=True)
 class Extent:
-    """The range of pieces in a binlog history. If pieces before `first` are unreadable, `damage` has the error."""
+    """The first and last piece (archived binlog segment) of a binlog history, and the archiver's status.
+
+    If unreadable pieces precede `first`, `damage` contains the error message.
+    """
 
     archive: Archive
     first: Piece
@@ -233,8 +237,8 @@ class Extent:
     def find(self, reached: Callable[[Piece], bool]) -> int:
         """Binary search for the first binlog piece for which `reached` is true, and return its number.
 
-        If there is no such piece, return the last piece's number plus 1. In place of a damaged manifest, the search
-        tests the nearest readable one before it, so the damage affects only callers that need the damaged piece.
+        If there is no such piece, return the last piece's number plus 1. If a manifest is damaged, the search tests the
+        nearest readable manifest before it instead. The damage then affects only callers that need the damaged piece.
         """
 
         def probe(number: int) -> bool:
@@ -261,7 +265,7 @@ def archives_of(bucket: Bucket, namespace: str, cluster: str, damage: list[str] 
         except ObjectNotFound:
             pass  # Skip a history that is being created or deleted.
         except DamagedArchive as error:
-            # Tolerate the damage only if a newer history exists. Folder names begin with the creation time.
+            # Skip a damaged history only if a newer one exists. A history's folder name begins with its creation time.
             if not any(newer.history.id[:_TIME_LENGTH] > folder[:_TIME_LENGTH] for newer in found):
                 raise
             if damage is not None:
@@ -277,7 +281,7 @@ def read_archive(bucket: Bucket, prefix: str) -> Archive:
         DamagedArchive: Its history.json cannot be read.
     """
     # If a binlog history was started under the bucket's key prefix, read it only from there.
-    # A different history outside the prefix could have the same name and piece numbers.
+    # An unrelated binlog history outside the key prefix could have the same name and piece numbers.
     if bucket.unprefixed is not None and list(bucket.own.keys(prefix + HISTORY)) == [prefix + HISTORY]:
         bucket = bucket.own
     return Archive(bucket, _read(bucket, prefix + HISTORY, History.parse))

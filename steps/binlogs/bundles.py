@@ -40,7 +40,7 @@ class Fetched(NamedTuple):
 
 
 def bundle_starts(numbers: range) -> range:
-    """Return the first piece number of each bundle that covers one of the binlog pieces in `numbers`."""
+    """Return the starting piece numbers of the bundles that overlap the range of binlog pieces `numbers`."""
     return range(numbers.start - numbers.start % BUNDLE_PIECES, numbers.stop, BUNDLE_PIECES) if numbers else range(0)
 
 
@@ -58,9 +58,9 @@ def is_bundle_key(key: str) -> bool:
 
 
 def write_bundle(archive: Archive, start: int, first: int = 0) -> None:
-    """Write the bundle that begins at binlog piece `start`. All of its pieces must already have been archived.
+    """Write the bundle (a combined copy of consecutive binlog pieces) that begins at piece `start`.
 
-    Damaged pieces and pieces before `first` are omitted.
+    All of its pieces must already have been archived. Damaged pieces and pieces numbered below `first` are omitted.
     """
 
     def entry(number: int) -> Document:

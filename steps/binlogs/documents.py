@@ -110,7 +110,10 @@ class History:
         return f"{self.namespace}/{self.cluster}/{self.id}"
 
     def is_of_cluster(self, created: datetime | None) -> bool:
-        """Return whether the history belongs to the cluster created at this time, not to another of the same name."""
+        """Return whether the history belongs to the cluster with the given creation time.
+
+        This distinguishes it from the history of another cluster with the same name.
+        """
         return (self.cluster_created or self.created) == created
 
     def document(self) -> Document:

@@ -148,7 +148,7 @@ class BinlogReader:
             remaining -= length
             if remaining < 0:
                 raise CorruptBinlog("a transaction is longer than its GTID event specifies")
-            # Reject a format description here, because it may be a damaged event and could turn off checksums.
+            # Reject a format description inside a transaction. It may be a damaged event and could turn off checksums.
             if event.type == FORMAT_DESCRIPTION:
                 raise CorruptBinlog("a transaction contains a format description event")
             yield event

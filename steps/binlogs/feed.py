@@ -111,9 +111,10 @@ class _OutputLog:
         self._source, self._description = "", b""
 
     def continue_from(self, source: str, reader: BinlogReader) -> list[Event]:
-        """Return the events that start a new log file, if the archived transactions come from a different binlog file.
+        """Return the events that start a new log file if `source` is not the current binlog file, or an empty list.
 
-        Each binlog file has its own logical clock, which the replica uses to apply transactions in parallel.
+        A new file is needed because each binlog file has its own logical clock. The replica uses that clock to apply
+        transactions in parallel.
         """
         if (source, reader.format_description) == (self._source, self._description):
             return []
@@ -123,7 +124,7 @@ class _OutputLog:
         return [rotate, self.rewrite(Event(self._description), CHECKSUM_BYTES)]
 
     def next_file(self) -> list[Event]:
-        """Start a new file with the same format description. This serves as a keepalive for the replica."""
+        """Return the events that rotate to a new log file with an unchanged format. They serve as a keepalive."""
         return [self._rotate(), self.rewrite(Event(self._description), CHECKSUM_BYTES)] if self._description else []
 
     def rewrite(self, event: Event, checksum_bytes: int = 0) -> Event:

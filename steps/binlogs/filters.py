@@ -27,8 +27,8 @@ def ignored_tables(exclude: Iterable[str]) -> list[str]:
     globs = [f"{schema}.*" for schema in SYSTEM_SCHEMAS if schema != "mysql"]
     for text in exclude:
         globs += [f"{schema}.{table or '*'}" for schema, table in NamePattern(text).readings]
-        # A `*` can match the dot between schema and table, but the server's filters require an explicit dot.
-        # For each `*`, add a variant of the pattern that has `*.*` in its place.
+        # In an exclude pattern, `*` can match the dot in `schema.table`, but replication filters need an explicit dot.
+        # So for each `*` in the exclude pattern, also add a variant in which that `*` is replaced by `*.*`.
         globs += [
             f"{text[: star.end()]}.{text[star.start() :]}" for star in re.finditer(r"\*", text) if "`" not in text
         ]

@@ -54,7 +54,7 @@ def check_is_current(
     """Refuse to recover to the end of a binlog history if the cluster has since moved to another history.
 
     Args:
-        extent: The chosen history.
+        extent: The binlog history that was chosen for the recovery.
         backups: The backups that the recovery may use.
         cluster_created: Creation time of the cluster that currently has this name, if one exists.
 

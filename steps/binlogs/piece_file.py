@@ -32,7 +32,7 @@ from steps.s3.download import ObjectStream
 from steps.s3.retry import ObjectArchived
 
 PIECE_BYTES = 8 << 20
-"""A binlog piece is finished when its events reach this size."""
+"""Maximum size of the events in a binlog piece. When it is reached, the archiver starts a new piece."""
 
 
 class PieceWriter:
@@ -63,7 +63,7 @@ class PieceWriter:
         self.size += transaction.size
 
     def finish(self) -> Piece:
-        """Store the piece's file, then its manifest. Raise ObjectExists if another archiver wrote the piece first."""
+        """Store a binlog piece's file, then its manifest. Raise ObjectExists if another archiver wrote it first."""
         try:
             self._upload.write(self._zstd.compress(self._buffer) + self._zstd.flush())
             self._upload.finish()
@@ -172,7 +172,10 @@ def _reporting_damage(piece: Piece) -> Iterator[None]:
 
 
 class _PieceReader(BinlogReader):
-    """A reader that reports corruption as DamagedArchive, even outside the `with` block that opened it."""
+    """A binlog reader that raises DamagedArchive for corrupt data.
+
+    It converts the errors itself, because it may be iterated outside the `with` block that opened it.
+    """
 
     def __init__(self, piece: Piece, read: Callable[[int], bytes]) -> None:
         super().__init__(read)

@@ -23,10 +23,10 @@ from steps.mysql.gtid import Gtid, GtidSet
 from steps.s3.bucket import Bucket
 
 MAX_EXTRA_REPLAY = timedelta(days=7)
-"""How much older than the newest backup a more complete backup may be and still be preferred.
+"""Maximum age difference at which a more complete backup is preferred to the newest backup.
 
-Without this limit, a cluster whose scheduled backups always exclude something could have to replay months of binlogs
-on top of its last complete backup.
+Without this limit, a cluster whose scheduled backups always exclude something could have to replay months of binlogs on
+top of its last complete backup.
 """
 
 
@@ -172,7 +172,10 @@ def holds_more(backup: Backup, other: Backup) -> bool:
 
 
 def _most_gtids(backup: Backup) -> GtidSet:
-    """Return all transactions that a backup may contain. The exact set of a physical backup is not recorded."""
+    """Return all transactions that a backup may contain.
+
+    For a physical backup this is an upper bound, because its exact GTID set is not recorded.
+    """
     return gtids_of(backup) | GtidSet.parse(backup.gtid_after)
 
 
@@ -219,7 +222,7 @@ def _check_coverage(extent: Extent, newest: Backup, target: RecoveryTarget) -> N
 
 
 def _commits(archive: Archive, piece: Piece, keyring: Keyring | None) -> Iterator[Commit]:
-    # For a single transaction, the manifest has all the needed details. Do not read the file, which may be huge.
+    # If the piece has only one transaction, take it from the manifest instead of reading a possibly huge file.
     if len(piece.gtids) == 1 and piece.last_commit:
         yield Commit(next(iter(piece.gtids)), piece.last_commit)
     elif piece.file:
@@ -256,8 +259,8 @@ def _choose_backups(
 ) -> list[Backup]:
     """Return the backups that a recovery can start from, in order of preference.
 
-    Backups that are slightly older but cover more schemas or tables come first. They are followed by the newest backup
-    before the recovery target. A backup that failed verification is used only if there is no other.
+    The default choice is the newest backup before the recovery target. A slightly older backup is preferred if it
+    covers more schemas or tables. A backup that failed verification is used only as a last resort.
     """
     allowed = reached - target.skip
     usable = [

@@ -43,7 +43,7 @@ def open_pieces(
                     unwanted = 0
                     with open_piece(archive.bucket, item.piece, keyring, item.content) as reader:
                         yield item.piece, reader
-                # After many consecutive pieces that are not needed, skip ahead with a new binary search.
+                # After `WINDOW` binlog pieces without a wanted transaction, skip ahead with a new binary search.
                 if unwanted == WINDOW or item.piece.known.contains(remaining):
                     remaining -= item.piece.known
                     break
@@ -54,8 +54,8 @@ def fetch_pieces(
 ) -> Generator[Fetched | DamagedArchive, None, None]:
     """Yield the manifest of each binlog piece in order, or the error if the manifest cannot be read.
 
-    A piece's file is returned with its manifest if the file is in a bundle, or if it is small and `needs_file` returns
-    true. An unreadable file is left out without an error. The caller gets that error when it opens the file.
+    The piece's binlog file is included if it was stored in a bundle. Otherwise it is downloaded only if it is small and
+    `needs_file` returns true. An unreadable file is left out, and the caller gets the error when it opens the file.
     """
 
     def complete(item: tuple[int, Fetched | None]) -> Fetched | DamagedArchive:
@@ -91,5 +91,6 @@ def _from_first_wanted(archive: Archive, numbers: range, wanted: GtidSet) -> ran
         return numbers
     first = bisect_left(numbers, True, lo=1, key=reached)
     if first == len(numbers) or archive.piece(numbers[first]).before & wanted:
-        first -= 1  # Include the previous piece. If its manifest is damaged, the caller must get that error.
+        # Start one binlog piece earlier. If that piece's manifest is damaged, the caller must get the error.
+        first -= 1
     return numbers[first:]

@@ -16,7 +16,10 @@ SERVER_ID = 4_294_967_001
 
 _THROUGH_GTID = 0x04
 _TAGGED = 1 << 56 | 1
-"""Bits that mark an encoded GTID set as tagged. They are set only if needed, because MySQL before 8.3 rejects them."""
+"""Flag bits that mark an encoded GTID set as containing tags.
+
+They are set only if the GTID set has tags, because MySQL before 8.3 rejects them.
+"""
 
 
 def dump_request(known: GtidSet) -> bytes:

@@ -28,7 +28,10 @@ from steps.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.mysql.gtid import Gtid, GtidSet
 
 WINDOWS = (5000, 50, 1)
-"""How many recent transactions to read on each attempt. A read that exceeds `TRANSFER_BYTES` is retried with fewer."""
+"""The number of recent transactions to read in each successive attempt.
+
+If an attempt transfers more than `TRANSFER_BYTES`, the next one reads fewer transactions.
+"""
 TRANSFER_BYTES = 16 << 20
 SEARCH_BYTES = 64 << 20
 """Binary log files are searched from newest to oldest until their total size reaches this limit."""
@@ -110,7 +113,10 @@ def _read(
     commits: dict[Gtid, Commit],
     deadline: float,
 ) -> bool:
-    """Add the `wanted` transactions to `commits`. Return False if `TRANSFER_BYTES` was exceeded first."""
+    """Read the `wanted` transactions from a member's binary log, and add their commit details to `commits`.
+
+    Returns False if more than `TRANSFER_BYTES` were transferred before all of them were found.
+    """
     remaining, transferred = len(wanted), 0
     with follow(address, credentials, executed - wanted) as stream, stream.long_timeout():
         for item in stream.reader:

@@ -138,7 +138,7 @@ def _start_channel(connection: Any, source: SourceServer) -> None:
         f" SOURCE_HEARTBEAT_PERIOD = 0, SOURCE_CONNECT_RETRY = 2, SOURCE_RETRY_COUNT = 60 {_FOR_CHANNEL}",
         [source.host, source.port],
     )
-    login = source.credentials  # The server does not store credentials passed to START REPLICA.
+    login = source.credentials  # Pass the credentials to START REPLICA, so that the server does not store them.
     query(connection, f"START REPLICA USER = %s PASSWORD = %s {_FOR_CHANNEL}", [login.user, login.password])
 
 

@@ -201,7 +201,7 @@ def _width(code: int, metadata: Iterator[int]) -> Width:
         return Width(sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in (first - second, second)))
     if first in (_ENUM, _SET):
         return Width(second)
-    # A CHAR column longer than 255 bytes stores its high length bits in `first`, and has a 2-byte prefix.
+    # For a CHAR column over 255 bytes, the metadata byte `first` is not `_STRING`, and the length prefix has 2 bytes.
     return Width(prefix=1 if first == _STRING else 2)
 
 

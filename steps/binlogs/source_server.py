@@ -122,7 +122,7 @@ class _Session(BaseRequestHandler):
             "SERVER_ID": SERVER_ID,
             "SERVER_UUID": self.server.uuid,
             "GTID_MODE": "ON",
-            # The replica uses this setting only until it receives the first format description event.
+            # The replica uses BINLOG_CHECKSUM only until it receives the first format description event.
             "BINLOG_CHECKSUM": "NONE",
         }
         for name, value in values.items():

@@ -29,7 +29,7 @@ def gtids_of(backup: Backup) -> GtidSet:
 
 
 def belongs_to(backup: Backup, history: History) -> bool:
-    """Return whether a backup was taken from the cluster of a binlog history, during that history.
+    """Return whether a backup belongs to a binlog history, by its cluster and the time at which it was taken.
 
     Backups that are limited to selected tables never belong to a history.
     """
@@ -45,9 +45,9 @@ def belongs_to(backup: Backup, history: History) -> bool:
 
 
 def is_confirmed(backup: Backup, extent: Extent, gap: Gap | None = None) -> bool:
-    """Return whether a backup was created before the end of the binlog archive, or before `gap` if given.
+    """Return whether a backup began before the end of the binlog archive, or before `gap` if one is given.
 
-    The cluster may have diverged from the archive after that time, so replaying on a later backup is not safe.
+    Replaying on a later backup is not safe, because the cluster may have diverged from the archive by then.
     """
     return backup.begin <= (gap.after if gap else extent.complete_until)
 

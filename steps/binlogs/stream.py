@@ -46,9 +46,9 @@ class BinlogStream:
         self.reader = BinlogReader(self._read)
 
     def set_patience(self, timeouts: int) -> None:
-        """Set the read timeout. It is doubled once for each earlier timeout, as counted by `timeouts`.
+        """Set the read timeout, doubling it for each of the `timeouts` that have already occurred.
 
-        A server that is reading a very large event sends no heartbeats, so it may need more time.
+        A server sends no heartbeats while it reads a very large event, so it may need more time.
         """
         self._socket.settimeout(min(SILENCE_SECONDS * 2 ** min(timeouts, 16), IN_TRANSACTION_SECONDS))
 

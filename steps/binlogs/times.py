@@ -68,7 +68,7 @@ _LAYOUTS = [
 _OFFSET = re.compile(
     r"(?:UTC|GMT)? ?(?P<sign>[+-])(?P<hours>[01]\d|2[0-3]|\d(?!\d))"
     r"(?::?(?P<minutes>[0-5]\d)(?::?(?P<seconds>[0-5]\d))?)?"
-    r"(?: (?P<label>[A-Z]{3,5}|\w+/\S+)| [+-]\d+| \(.*\))?",  # Go and browsers append the zone's name.
+    r"(?: (?P<label>[A-Z]{3,5}|\w+/\S+)| [+-]\d+| \(.*\))?",  # Go and browsers add a zone name.
     re.IGNORECASE,
 )
 _GO_MONOTONIC_CLOCK = re.compile(r" m=[+-][\d.]+$")
@@ -193,7 +193,7 @@ def _missing_zone(local: datetime) -> InvalidTime:
     written = local.isoformat()
     try:
         here = local.astimezone()
-    except (ValueError, OverflowError):  # The conversion fails for years at the limits of `datetime`.
+    except (ValueError, OverflowError):  # `astimezone` fails for years at the limits of `datetime`.
         here = local.replace(tzinfo=UTC)
     suggestion = here.isoformat() if here.utcoffset() else f"{written}+HH:MM"
     return InvalidTime(f"has no time zone. Use {written}Z for UTC, or {suggestion} for your local time.")

@@ -31,7 +31,7 @@ def parse_gtids(name: str, text: str) -> GtidSet:
             not gtids.parts or _TAG_WITHOUT_NUMBER.search(text) or not all(map(_SOURCE.fullmatch, gtids.parts))
         ):
             raise ValueError("a GTID is UUID:NUMBER or UUID:TAG:NUMBER")
-        len(gtids)  # Check the size: `len` raises OverflowError if the set is too large.
+        len(gtids)  # Reject a GTID set that is too large: `len` raises OverflowError for it.
     except (ValueError, OverflowError) as error:
         raise BadParameters(f"{name}={text} cannot be read: {error}. Copy it from `tiphys binlogs list`.") from None
     return gtids

@@ -33,7 +33,7 @@ from steps.s3.inventory import StoredObject, abort_upload, delete_objects, list_
 from steps.s3.retry import ObjectUnreadable
 
 GRACE = timedelta(days=1)
-"""Safety margin before anything is pruned.
+"""Safety margin for decisions about which archived binlogs to prune.
 
 It allows for slow uploads, inactive archivers, and replication lag on the member from which a backup is taken.
 """
@@ -102,7 +102,7 @@ def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[s
             if catalog.at - backup.newest >= GRACE and not ownership.owns(backup.namespace, backup.unprefixed)
         ),
     }
-    # List the backup folders too, because the catalog can miss a backup that finishes while the catalog is read.
+    # Also list the backup folders, because the catalog can miss a backup that finishes during the catalog scan.
     for name in {*unfinished, *catalog.unreadable, *bucket.own.folders(f"{layout.FOLDER}/")} - settled:
         match = BACKUP_NAME.fullmatch(name)
         if match and match["cluster"] == cluster and (name in unfinished or bucket.keys(layout.backup_prefix(name))):
@@ -165,7 +165,7 @@ class _Pruner:
         expected = 2 * ((start - search.start.piece) or (start - deleted_before))
 
         def delete_pieces(layer: Bucket) -> None:
-            # S3 may have denied earlier deletions outside the bucket's key prefix, so start from piece 0 there.
+            # Outside the bucket's key prefix, always start at piece 0, because S3 may have denied earlier deletions.
             numbers = range(0 if layer is self._bucket.unprefixed else deleted_before, start)
             self._delete(layer, objects_of_pieces(replace(archive, bucket=layer), numbers), expected)
 

@@ -25,8 +25,8 @@ class Ownership:
     def owns(self, recorded_namespace: str, unprefixed: bool) -> bool:
         """Return whether an unfinished backup or a verification record belongs to this namespace.
 
-        Earlier versions of Tiphys did not record the namespace. An item with no recorded namespace is accepted only if
-        it is under the bucket's configured key prefix and no other namespace has data under that prefix.
+        Earlier versions of Tiphys did not record the namespace. Their items are accepted on two conditions: the item is
+        under the bucket's configured key prefix, and no other namespace has data under that prefix.
         """
         if recorded_namespace:
             return recorded_namespace == self.namespace

@@ -28,16 +28,19 @@ def objects_of_pieces(archive: Archive, numbers: range) -> Iterator[StoredObject
     of its pieces are before `numbers.stop`.
     """
     yield from _objects(archive, "pieces", numbers)
-    # Start one piece earlier, because the last piece that was pruned may have left an orphaned file.
+    # Also list the binlog piece before the range, because pruning it may have left an orphaned file.
     yield from _objects(archive, "files", range(max(numbers.start - 1, 0), numbers.stop))
-    # List bundles from piece 0, because the archiver may have bundled pieces that an earlier run was deleting.
+    # List all bundles from the start, because the archiver may have written one for pieces that were being pruned.
     yield from _objects(archive, BUNDLES, range(0, numbers.stop - numbers.stop % BUNDLE_PIECES, BUNDLE_PIECES))
 
 
 def _objects(archive: Archive, kind: str, numbers: range) -> Iterator[StoredObject]:
-    """List the objects of the given binlog pieces, with page sizes that avoid listing far beyond the last of them."""
+    """List the S3 objects in the folder `kind` that belong to the binlog pieces `numbers`.
+
+    The page sizes are chosen so that the listing does not run far past the last of those pieces.
+    """
     after, end = archive.key_prefix(kind, numbers.start), archive.key_prefix(kind, numbers.stop)
-    # Request a single key first, because its piece number shows how many pieces are left to list.
+    # Request only one key at first. The piece number in that key determines the size of the next page.
     limit = min(len(numbers), 1)
     while limit and (page := list_page(archive.bucket, f"{archive.prefix}{kind}/", after, limit)):
         matching = [stored for stored in page if stored.key < end and _FOLDERS[kind](stored.key)]

@@ -45,7 +45,7 @@ class PieceSearch:
         self.first, self.damage = (first, "") if first else archive.first_readable(self.start.piece, status.piece)
 
     def find(self, reached: Callable[[Piece], bool]) -> int:
-        """Return the number of the first piece for which `reached` is true, or `last_number` + 1 if there is none."""
+        """Return the number of the first binlog piece for which `reached` is true, or `last_number` + 1 if none."""
         return gallop(range(self.first.number, self.last_number + 1), lambda number: reached(self.at_or_before(number)))
 
     def at_or_before(self, number: int) -> Piece:

@@ -103,9 +103,9 @@ def remove(bucket: Bucket, name: str, *, unprefixed: bool = False) -> bool:
 
 
 def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
-    """Delete a backup from `layer`, which is either the part of the bucket under the key prefix or the part outside it.
+    """Delete a backup from `layer`, which is either the prefixed or the unprefixed part of the bucket.
 
-    Leases are read from the whole `bucket`, because they can be in either part.
+    The leases that protect backups in use can be in either part, so they are read from the whole `bucket`.
     """
     manifest, marker = backup_prefix(name) + MANIFEST, f"{REMOVING}/{name}"
     if _is_being_read(bucket, name):
@@ -128,7 +128,7 @@ def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
 
 
 def _remove_rest(bucket: Bucket, name: str) -> None:
-    # Delete these files first, so that other programs do not mistake the remains for a complete dump.
+    # Delete the dump's marker files first, so that other programs do not mistake the remains for a complete dump.
     for file in (DONE, INSTANCE):
         bucket.delete(backup_prefix(name) + file)
     keys = list(bucket.keys(backup_prefix(name)))
@@ -147,8 +147,8 @@ def _is_being_read(bucket: Bucket, name: str) -> bool:
 def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
     """Return whether all files of a backup, except `tiphys.json`, still exist.
 
-    If a reader has started to use a backup whose deletion was interrupted, the deletion is undone, but only if the
-    backup is still complete.
+    An interrupted deletion is undone if a reader has since started to use the backup. That is possible only if this
+    function returns true.
     """
     sizes = bucket.keys(backup_prefix(name))
     try:
@@ -169,7 +169,7 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         try:
             content = layer.get(marker)
         except ObjectNotFound:
-            continue  # Another cluster's prune run has finished this deletion.
+            continue  # A concurrent prune run for another cluster has finished this deletion and removed its marker.
         except ObjectUnreadable as error:
             log("removal-skipped", what=f"{name}: {error}")
             continue
@@ -179,7 +179,8 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         if dry_run:
             log("removal-unfinished", backup=name)
         elif backup_prefix(name) + MANIFEST in layer.keys(backup_prefix(name) + MANIFEST):
-            layer.delete(marker)  # The earlier run was interrupted before it deleted anything.
+            # The manifest still exists, so the interrupted prune run had not deleted anything yet.
+            layer.delete(marker)
         elif _is_whole(layer, name, content) and _is_being_read(bucket, name):
             layer.put(backup_prefix(name) + MANIFEST, content)
             layer.delete(marker)

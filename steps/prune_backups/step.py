@@ -109,7 +109,10 @@ class PruneBackupsOutputs:
     "If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.",
 )
 @option(
-    "--dry-run", type=click.BOOL, default=True, help="Only show what would be removed, and which rule keeps the others."
+    "--dry-run",
+    type=click.BOOL,
+    default=True,
+    help="Only show what would be removed, and which rule keeps each remaining backup.",
 )
 def prune_backups(namespace: str, cluster: str, dry_run: bool, **asked: int | None) -> PruneBackupsOutputs:
     """Remove a cluster's expired backups, unneeded binlogs and the remains of interrupted runs.
@@ -200,7 +203,7 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
     if older := bucket.unprefixed:
         expired = active_leases(bucket.own, at)[1]
         with bucket.tolerating_denial(older):
-            # List the folders too, because the catalog omits backups whose manifests S3 refuses to return.
+            # Also list the backup folders, because the catalog omits a backup if S3 denies access to its manifest.
             existing.update(older.folders(f"{FOLDER}/"))
             plan.unprefixed_objects.extend(_old_records(older, ownership, cluster, existing, at))
     plan.objects.extend(key for key in expired if _cluster_of(key.split("/")[1]) == cluster)

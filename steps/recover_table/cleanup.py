@@ -28,7 +28,10 @@ from steps.s3.bucket import Bucket
 from steps.verify_backup import scratch_cluster
 
 REAP_SECONDS = 60.0
-"""Timeout for each wait during `reap`. It is short because `reap` has other work and retries in its next run."""
+"""Timeout for each wait when the `reap` job runs this cleanup.
+
+It is short because `reap` has other work, and retries the cleanup in its next run.
+"""
 
 
 @step("recover-remove")
@@ -47,7 +50,7 @@ def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_c
     try:
         with closing(Bucket.from_environment()) as bucket:
             dump = TemporaryDump(bucket, kube.namespace, workflow)
-            # A run writes to the live cluster only after its dump is complete, so skip the cluster otherwise.
+            # The live cluster needs cleaning up only if the dump is complete, because nothing is loaded before then.
             if dump.is_complete() and (resource := kube.find("innodbclusters", cluster)):
                 credentials = root_credentials(kube, resource)
                 settle(Target(wait_for_primary(kube, cluster, credentials, seconds), credentials), dump)
@@ -72,7 +75,7 @@ def settle(live: Target, dump: TemporaryDump) -> None:
         swapped = []
         for state in unfinished():
             with restore_state.local_infile(connection, state):
-                pass  # The context manager disables `local_infile` on exit, in case a killed load left it enabled.
+                pass  # Exiting this block disables `local_infile`, which a killed load may have left enabled.
             if restore_state.is_swapped(state, read_existing_objects(connection)):
                 swapped.append(state)
                 continue

@@ -105,7 +105,7 @@ def _resolve(text: str, plan: RecoveryPlan, dump: RestorePlan, script: Script) -
 
 
 def _refuse_taken_names(script: Script, tables: set[Name], in_use: Collection[Attached]) -> None:
-    """Refuse the swap if a recovered table's trigger or foreign key has the same name as one on another live table.
+    """Refuse the swap if another live table uses the name of a recovered table's trigger or foreign key.
 
     This happens, for example, if the original table was renamed.
     """

@@ -1,4 +1,7 @@
-"""The preflight's output. It pins the tables and transactions, so they cannot change during approval or a retry."""
+"""The output of the preflight step.
+
+It pins the tables and transactions to recover, so that they cannot change during approval or a retry.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +50,7 @@ class Request:
 
     @property
     def side_schemas(self) -> dict[str, str]:
-        """Maps each live schema to the new schema that receives its recovered tables if `replace` is false."""
+        """Maps each live schema to a new schema for its recovered tables. Used only if `replace` is false."""
         names: dict[str, str] = {}
         for schema in sorted({table.schema for table in self.tables}):
             names[schema] = displaced_schema_name(schema, self.id, names.values(), "recovered")
@@ -58,7 +61,10 @@ class Request:
         return f"{workflow}/{self.id}"
 
     def applied_to(self, plan: RecoveryPlan) -> RecoveryPlan:
-        """Limit a plan to this request's tables and transactions, ignoring anything archived since the preflight."""
+        """Limit a recovery plan to this request's tables and transactions.
+
+        Transactions that were archived after the preflight are not replayed.
+        """
         return replace(plan, gtids=GtidSet.parse(self.gtids), only=frozenset({*self.tables, *self.needed}))
 
     def encode(self) -> str:

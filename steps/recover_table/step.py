@@ -124,7 +124,7 @@ def recover_preflight(
     if not (patterns := split_patterns(tables)):
         raise BadParameters("`tables` is empty. Specify the tables to recover, such as shop.orders.")
     kube = client.connect(namespace)
-    # With `replace`, fail if the declared labels cannot be read, because they might mark the cluster as production.
+    # With `replace`, fail if the cluster's declared labels are unreadable, because they may mark it as production.
     resource = with_declared(kube, kube.cluster(cluster), strict=replace)
     if (replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, workflow)):
         raise Refused.because(reasons)
@@ -292,7 +292,7 @@ def _recover_on_scratch(
 
 
 def _record(kube: Kube, cluster: str, workflow: str) -> None:
-    """Record the run in the journal, so that `reap` can clean up after it. This does not lock the cluster."""
+    """Record the run in the cleanup journal, so that the `reap` job can clean up after it. No lock is taken."""
     journal.add(kube, cluster, cluster_lock.ClusterLock(workflow, NAME, cluster_lock.now()))
 
 
@@ -306,7 +306,7 @@ def _locked(kube: Kube, cluster: str, workflow: str) -> Iterator[None]:
         with hold_lock(kube, cluster, workflow, NAME):
             yield
     finally:
-        # Releasing the lock also removed the run's journal entry. Add it again, because `reap` needs it to clean up.
+        # Releasing the lock also removed this run from the journal. Add it back, so that `reap` can clean up after it.
         _record(kube, cluster, workflow)
 
 

@@ -86,11 +86,11 @@ class TemporaryDump:
 
     def delete(self) -> None:
         if keys := self.bucket.keys(self.prefix):
-            # Delete the manifest first, so that a partly deleted dump never looks complete.
+            # Delete the manifest before the data files, so that a partly deleted dump never looks complete.
             self.bucket.delete(self.prefix + MANIFEST)
             delete_objects(self.bucket, keys)
             log("files-removed", prefix=self.prefix, files=len(keys))
-        # Also delete the S3 object that `write_dump` leaves behind if an encrypted dump is interrupted.
+        # If an encrypted dump is interrupted, `write_dump` leaves this marker object behind, so delete it too.
         self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")
         for upload in list_uploads(self.bucket, self.prefix):
             abort_upload(self.bucket, upload)
@@ -105,7 +105,7 @@ class Transfer:
     """Loads the recovered tables from the completed temporary dump into the live cluster.
 
     Attributes:
-        backup: The whole backup that the scratch server started from.
+        backup: The restore plan for the entire backup that the scratch server started from.
     """
 
     request: Request
@@ -167,7 +167,7 @@ class Transfer:
         equal = {
             (own.table.schema, own.table.table)
             for own, copy in zip(expected, found, strict=True)
-            # Sizes are not compared, because the stored size of a JSON value depends on how it was updated.
+            # Compare the checksums but not the sizes, because a JSON value's stored size depends on its update history.
             if not (own.error or copy.error) and {each[:3] for each in own.ranges} == {each[:3] for each in copy.ranges}
         }
         if wrong := [str(name) for name in self.request.tables if name not in equal]:

@@ -30,9 +30,9 @@ from steps.schedules.start_for_clusters import (
 )
 
 REASON_LABEL = "tiphys.dev/binlog-backup"
-"""Label that groups the backup attempts made for the same reason, so that they can be counted for the backoff.
+"""Label that groups the attempts to take one required backup, so that they can be counted for the backoff.
 
-Its value identifies the binlog history and its latest open gap, if any.
+Its value identifies the binlog history and, if the archive has open gaps, the latest of them.
 """
 FIRST_BACKOFF, MAX_BACKOFF = timedelta(minutes=5), timedelta(hours=6)
 MAX_SILENCE = timedelta(minutes=10)
@@ -82,7 +82,9 @@ class ClusterRuns:
         return not status.get("createTime") and lookup(status, "cluster", "status") in ("PENDING", "INITIALIZING")
 
     def ensure_archiver(self, template: Object) -> None:
-        """Start an archiver unless one is running with the template's image and the cluster annotation's parameters.
+        """Ensure that an up-to-date archiver is running for the cluster.
+
+        An archiver is up to date if it uses the image from `template` and the parameters from the cluster's annotation.
 
         Raises:
             BadParameters: The annotation is invalid. An archiver is still kept running.
@@ -139,7 +141,7 @@ class ClusterRuns:
                 self._remove(run, "it belongs to another Argo instance")
         if self._running(ARCHIVE):
             return
-        # The WorkflowTemplate owns the run, so uninstalling Tiphys by any method also deletes the run.
+        # Make the WorkflowTemplate the run's owner, so that uninstalling Tiphys by any method also deletes the run.
         owner = {"apiVersion": wanted["apiVersion"], "kind": "WorkflowTemplate", "name": ARCHIVE}
         wanted["metadata"]["ownerReferences"] = [{**owner, "uid": template["metadata"]["uid"]}]
         self._start(wanted)

@@ -89,9 +89,9 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
 
 
 def resume_if_needed(kube: Kube) -> None:
-    """Restore the normal interval of an idle schedule if a cluster has opted in to binlog archiving.
+    """Return the idle `schedule-binlogs` schedule to its normal interval if a cluster has enabled binlog archiving.
 
-    `reap` calls this, because it runs more often than the idle schedule.
+    The periodic `reap` job calls this function, because it runs more often than the idle schedule does.
     """
     if select_clusters(kube, BINLOGS_LABEL)[0]:
         set_idle(kube, idle=False)

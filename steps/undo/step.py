@@ -51,10 +51,10 @@ def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -
 
 
 def undo(kube: Kube, cluster: Object, lock: ClusterLock) -> None:
-    """Roll back the changes made by the run that holds a lock, then release the lock.
+    """Roll back the changes made by the run that holds a cluster lock, then release the lock.
 
-    If a node cannot be uncordoned for lack of permission, the lock is still released, so that other runbooks work. The
-    journal entry then remains, and `undo_entry` reports the node.
+    If a node cannot be uncordoned for lack of permission, the lock is still released, so that other runbooks can run.
+    The run's record in the cleanup journal is then kept, and `undo_entry` reports the node.
     """
     from steps.locks import cluster_lock, journal
     from steps.node_drain_drill.permissions import CordonNotRemoved
@@ -71,7 +71,10 @@ def undo(kube: Kube, cluster: Object, lock: ClusterLock) -> None:
 
 
 def undo_entry(kube: Kube, entry: Entry) -> None:
-    """Roll back a run from its journal entry, even if its cluster was deleted, then remove the entry."""
+    """Roll back a run from its record in the cleanup journal, then remove the record.
+
+    This works even if the run's cluster has been deleted.
+    """
     from steps.locks import journal
 
     _roll_back(kube, entry.cluster, entry.lock)
@@ -103,18 +106,19 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
     if lock.fault == recovery.NAME:
         recovery.clean_up(kube, name, lock.workflow, seconds=recovery.REAP_SECONDS)
     if (fault := FAULTS.get(lock.fault)) is not None:
-        # Pass empty credentials, because undoing a fault needs no SQL and the Secret may have been deleted.
+        # Pass empty credentials, because reverting a drill's fault needs no SQL and the root Secret may be gone.
         no_credentials = Credentials("", "")
         for change in fault.undo(FaultContext(kube, name, no_credentials, lock.workflow), lock.previous_state):
             log("change-undone", what=change)
 
 
 def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:
-    """Delete the test rows of `runs` from the ledger table, and return the runs that had rows.
+    """Delete the test rows that the drills `runs` wrote to the ledger table, and return the runs that had rows.
 
-    The ledger is dropped if it is empty afterwards. Any work tables that `undo-transaction` left behind are dropped
-    too. Rows that differ between members are kept as evidence. If the cluster is not writable, nothing is deleted,
-    because the rows are harmless and `reap` retries later.
+    The table is dropped if it is empty afterwards. Any work tables that `undo-transaction` left behind are dropped too.
+    Rows that differ between members are kept as evidence.
+
+    If the cluster is not writable, nothing is deleted. The rows are harmless, and the `reap` job retries later.
 
     Args:
         seconds: Time to wait for a primary, which the drill may have just killed.

@@ -114,8 +114,8 @@ class Applier:
     def _take(self, changes: Iterator[Change], returned: deque[Change], size: int) -> list[Change]:
         """Return the next batch of changes.
 
-        Changes with cyclic dependencies are never split across batches. If they exceed the limits of this batch, they
-        are all moved to the next one.
+        Changes that form a dependency cycle are never split across batches. If a cycle does not fit in this batch, the
+        whole cycle moves to the next one.
         """
         limit = min(CHUNK_BYTES, self._server.transaction_limit // 4 or CHUNK_BYTES)
         batch: list[Change] = []
@@ -135,7 +135,7 @@ class Applier:
         server = self._server
         try:
             server.run("BEGIN")
-            # Insert the progress row first, because later binlog scans use it to recognize an undo's transactions.
+            # Begin the batch with a row in the progress table, so that later binlog scans recognize it as an undo.
             values = [self._batches + 1, len(batch), str(self._wanted)]
             server.run(f"INSERT INTO {server.progress.sql} VALUES (%s, %s, %s)", values)
             for number in {change.table for change in batch}:
@@ -180,7 +180,7 @@ class Applier:
 
     def _conflicts(self, batch: list[Change], *, locking: bool) -> dict[int, str]:
         tables = self._store.tables
-        # Skip the check for a batch of inserts into tables without foreign keys. The server rejects any duplicates.
+        # A batch needs no check if it only inserts into tables without foreign keys. MySQL itself rejects duplicates.
         if locking and not any(change.new or tables[change.table].definition.parents for change in batch):
             return {}
         with closing(open_database(":memory:")) as db:
@@ -241,8 +241,8 @@ class Applier:
     def _rewrite_checked(self, rows: list[tuple[int, bytes]]) -> Iterator[_Step]:
         """Delete and reinsert child rows, with foreign key checks enabled for the insert.
 
-        This adds their parent rows to the transaction's write set. Otherwise a secondary could apply the batch in
-        parallel with a client's later change to one of those parent rows.
+        The checks add the parent rows to the transaction's write set. Without them in the write set, a secondary could
+        apply this batch in parallel with a later client transaction that changes a parent row.
         """
         for table, image in rows:
             if self._store.tables[table].definition.parents:

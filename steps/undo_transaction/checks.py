@@ -15,7 +15,7 @@ from steps.undo_transaction.server import Server
 from steps.undo_transaction.staging import ID, Staging
 from steps.undo_transaction.store import Change
 
-# In these tables, `row` is a hash of a live row's key, and `rule` is the name of a constraint.
+# In the SQLite tables below, `row` is a hash of a live row's key, and `rule` is the name of a constraint.
 # The column `value` is a hash of a key value. Values that are equal in the key's collation have the same hash.
 _FACTS = """
 CREATE TABLE conflicts (change INTEGER PRIMARY KEY, reason TEXT);
@@ -116,8 +116,8 @@ class Checks:
     def _keys_are_free(self, staging: Staging, changes: Sequence[Change]) -> bool:
         """Return True if the deleted rows can be reinserted without being staged and checked.
 
-        This is the case if the table's only relevant constraint is an integer key, and no live row uses any of the
-        deleted key values.
+        Two conditions must hold. The only constraint that the rows could violate is a unique key on one integer column,
+        and no live row uses any of the deleted key values.
         """
         table = staging.table.definition
         unique = [part.column for index in table.indexes if index.unique for part in index.parts]
@@ -155,7 +155,7 @@ class Checks:
 
     def _check_unique(self, staging: Staging, index: Index) -> None:
         table = staging.table.definition
-        # Rename the staged columns in a derived table, so that a functional index expression uses the live columns.
+        # Alias the staged values, so that column names in a functional index expression resolve to the live table.
         values = ", ".join(f"{part.of('')} AS `tiphys {at}`" for at, part in enumerate(index.parts))
         old = f"(SELECT {ID}, {values} FROM {staging.sql} WHERE {ID} > 0) o"
         match = " AND ".join(part.matches("l", f"o.`tiphys {at}`") for at, part in enumerate(index.parts))
@@ -196,7 +196,7 @@ class Checks:
         if not released or (child := self._related.get(key.child)) is None:
             return
         for index in table.indexes if self._locking else ():
-            # Also lock the parent's entry in the referenced index, because a child insert locks only that entry.
+            # Also lock the parent row in the referenced index, because inserting a child row locks only that index.
             if index != table.key and index.columns[: len(columns)] == columns:
                 join = f"STRAIGHT_JOIN {table.name.sql} l FORCE INDEX ({quoted(index.name)})"
                 source = _differing(staging, columns, "<", f"{join} ON {_equal(columns, 'l', columns, 's')}")

@@ -51,7 +51,10 @@ class Column(NamedTuple):
         return f"CAST({value} AS BINARY)"
 
     def weight(self, alias: str, length: int | None = None) -> str:
-        """Return an SQL expression for comparing the column's values as an index with the prefix `length` does."""
+        """Return an SQL expression whose values compare as the column's values do in an index.
+
+        `length` is the prefix length of the index, if it has one.
+        """
         value = f"LEFT({self.of(alias)}, {length})" if length else self.of(alias)
         if self.collation and self.kind not in ("enum", "set"):
             return f"WEIGHT_STRING({f'RTRIM({value})' if self.pads else value})"
@@ -82,7 +85,7 @@ class Part(NamedTuple):
     def matches(self, alias: str, value: str) -> str:
         """Return an SQL condition that compares this key part of a live row with `value`."""
         condition = f"{self.of(alias)} = {value}"
-        # Also compare the numeric values, because an invalid ENUM value and the member '' have the same text.
+        # Also compare ENUM and SET values as numbers, because an invalid ENUM value and '' have the same text.
         if self.column and self.column.kind in ("enum", "set"):
             condition += f" AND {self.of(alias)} + 0 = {value} + 0"
         return condition

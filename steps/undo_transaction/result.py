@@ -34,7 +34,10 @@ class Sample:
 
 @dataclass
 class TableResult:
-    """The numbers of rows to insert, update and delete in one table. `undone` counts this attempt's committed rows."""
+    """The numbers of rows to insert, update and delete in one table.
+
+    `undone` is the number of rows that the current attempt has changed and committed.
+    """
 
     name: str
     insert: int = 0

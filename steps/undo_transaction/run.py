@@ -64,7 +64,7 @@ class _Attempt:
 
     Args:
         undone: Number of rows that earlier attempts changed. It is reported if this attempt cannot read the binlog.
-        uncounted: Whether earlier attempts may have changed more rows than that.
+        uncounted: Whether earlier attempts may have changed more rows than `undone`.
     """
 
     def __init__(self, cluster: Cluster, request: Request, conflicts: Path, undone: int, uncounted: bool) -> None:
@@ -111,8 +111,8 @@ class _Attempt:
             result.verdict, result.problem = Verdict.INCOMPLETE, message.removeprefix(_UNCHANGED).rstrip(".")
             return
         if self._request.apply and not self._has_read_progress:
-            # Claim only that this attempt changed nothing. A pod that ran before `argo retry` may have changed rows.
-            # `resumed` is false despite an earlier pod if that pod released the cluster lock.
+            # Say only that this attempt changed nothing, because rows may have been changed before `argo retry`.
+            # `resumed` does not detect an earlier pod that released the cluster lock.
             message = message.replace(_UNCHANGED, "Refused, this attempt changed nothing: ")
         result.verdict, result.problem = Verdict.REFUSED, message
 
@@ -147,7 +147,8 @@ class _Attempt:
         if not (result.planned or result.conflicts or result.undone):
             result.verdict = Verdict.NOTHING_TO_DO
         elif request.apply:
-            result.uncounted = True  # A batch may commit even if its COMMIT is never acknowledged.
+            # Treat the row count as incomplete, because a batch may commit without its COMMIT being acknowledged.
+            result.uncounted = True
             self._apply()
             scan.read_new_batches()
             self._count_batches(scan)
@@ -171,7 +172,7 @@ class _Attempt:
         bar = Progress("Checking rows", store.value("SELECT COUNT(*) FROM changes"), "rows")
         for staging in self._stagings:
             # Also check changes that are known conflicts, so that the changes that depend on them are found.
-            # Otherwise a restored child row could reference a newer row that has reused its parent's key.
+            # Without this check, a restored child row could reference a new row that reuses its parent's key.
             for chunk in chunks(store.changes(f"tbl = {staging.table.number}")):
                 server.run("BEGIN")
                 checks.examine(staging, chunk)

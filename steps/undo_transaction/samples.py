@@ -33,7 +33,7 @@ def describe_table(server: Server, store: Store, staging: Staging) -> TableResul
 def list_conflicts(
     server: Server, store: Store, stagings: Sequence[Staging], results: Sequence[TableResult], path: Path
 ) -> None:
-    """Write the key and reason of every conflict to a CSV file, and add the first few to `results` as samples."""
+    """Write each conflict's row key and reason to a CSV file, and add the first few conflicts to `results`."""
     with path.open("w", newline="", encoding="utf-8") as file:
         writer = csv.writer(file)
         writer.writerow(["table", "key", "conflict"])

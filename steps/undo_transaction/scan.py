@@ -81,7 +81,7 @@ class Scan:
         self.problems: list[Refused] = []
 
     def read(self) -> None:
-        """Read the binlog up to the present.
+        """Read the binlog up to the latest committed transaction.
 
         When a table first appears in the binlog, its definition is read from the live server. That definition may
         reflect DDL that has not been scanned yet. The scan therefore catches up repeatedly, until a pass finds no new
@@ -146,7 +146,7 @@ class Scan:
                 cannot_undo(f"the binary log reports lost events at {gtid}")
 
     def _add_batch(self, batch: Batch) -> bool:
-        """Record a batch if it undoes the requested transactions or reverses such an undo. Return whether it does."""
+        """Record a batch if it undoes the requested transactions or reverses such an undo. Return True if recorded."""
         if not self._merged.contains(batch.undoes):
             return False
         self._merged |= GtidSet.of([batch.gtid])
@@ -241,7 +241,7 @@ class Scan:
     def _note_other(
         self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, batch: Batch | None
     ) -> None:
-        """Record the keys that an unrelated transaction changed."""
+        """Record the keys of the rows that were changed by a transaction that is not being undone."""
         if layout.columns != table.layout.columns:
             cannot_undo(f"{table.name} was altered before {gtid}")
         body, at, complete = rows_of(event, checksum)

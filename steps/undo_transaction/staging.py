@@ -75,7 +75,7 @@ class Staging:
                 yield from statements(self._map, PARTIAL_UPDATE, size, key + change.patch[: len(key)], [row])
 
     def live_join(self, staged: str, live: str) -> str:
-        """Return the SQL fragment `TABLE ON CONDITION` that joins a staged image to the live row with the same key."""
+        """Return the SQL fragment `TABLE ON CONDITION` that joins a staged row to the live row with the same key."""
         key = self.table.definition.key
         assert key
         # Compare whole columns, because MySQL cannot use a prefix index for a comparison with LEFT().

@@ -40,7 +40,7 @@ Function = TypeVar("Function")
 
 
 def undo_options(function: Function) -> Function:
-    """Declare the options that both steps share."""
+    """Declare the options that the preflight and the main step share."""
     options: list[Callable[[Function], Function]] = [
         target_options,
         workflow_option,
@@ -184,7 +184,7 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER")
     undo_gtids = str(result.undo_gtids)
     if len(undo_gtids) > MAX_GTIDS_LENGTH:
-        # Do not truncate the GTID set. A user who passed the truncated set as `gtid` would reverse only some batches.
+        # Omit the GTID set instead of truncating it, because undoing a truncated set would reverse only some batches.
         undo_gtids = f"(too long for an output; see undo_gtids in {data.name})"
     outputs = UndoOutputs(
         verdict=result.verdict.value,
@@ -200,7 +200,7 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     if result.verdict == Verdict.REFUSED:
         raise Refused(result.problem, outputs)
     if result.uncounted:
-        # Do not suggest a dry run, because the problem that stopped this run would stop the dry run too.
+        # Do not suggest a dry run, because it would fail for the same reason as this run.
         raise Incomplete(result.sentence, outputs)
     if result.verdict == Verdict.INCOMPLETE:
         next_step = "Run a dry run to see what remains" if result.problem else "The report lists the conflicts"

@@ -70,7 +70,7 @@ class DdlLog:
             yield stretch._replace(statements=[ddl for ddl in stretch.statements if ddl.place > place])
 
     def _read(self, numbers: range) -> Iterator[Stretch]:
-        ahead = 1  # Prefetch few pieces at first, because the caller usually stops early.
+        ahead = 1  # Start by prefetching one binlog piece, because the caller usually stops early.
         for index, number in enumerate(numbers):
             if number not in self._stretches:
                 block = numbers[index : index + ahead]
@@ -104,7 +104,7 @@ class DdlLog:
         piece = item.piece
         with open_piece(self.extent.archive.bucket, piece, self._keyring_for(piece), item.content) as reader:
             for position, transaction in enumerate(reader.transactions()):
-                # Check only the first events, because DDL comes directly after the GTID event or BEGIN.
+                # Check only a transaction's first events, because DDL comes directly after the GTID event or BEGIN.
                 # BEGIN precedes the DDL in the case of CREATE TABLE ... SELECT.
                 for event in islice(plain_events(transaction.events, reader.checksum_bytes), 3):
                     if event.type == QUERY and not is_begin(event, reader.checksum_bytes):

@@ -64,7 +64,7 @@ class Definitions:
                 if known := find(name, place):
                     if layout := named_layout(logged, *known):
                         return layout
-                    # A mismatch means that an ALTER TABLE was not logged, so do not look for another definition.
+                    # The column types differ, so an ALTER TABLE was not logged. Do not look for another definition.
                     problems.append(f"the definition from {known.source} does not match the logged column types")
                     break
             except (_Unknown, StepError, ToolError) as error:
@@ -208,7 +208,7 @@ def _concerning(ddl: Ddl, name: Name) -> Statement | None:
 def _name_before(statement: Statement, name: Name) -> Name | None:
     """Return the name that the table `name` had before a rename statement.
 
-    Returns None if the statement renames the table `name` to something else and no other table takes its name.
+    Returns None if the statement renames `name` to something else, leaving no table with that name.
     """
     names = [*statement.names, *filter(None, [statement.new_name])]
     for old, new in reversed(list(zip(names[::2], names[1::2], strict=False))):

@@ -34,7 +34,7 @@ class LiveServer:
         self._host, self._port = match[1] or match[2], int(match[3] or SERVER_PORT)
 
     def create_table(self, name: Name) -> tuple[str, GtidSet]:
-        """Return a table's CREATE TABLE statement, and the transactions that the server had executed by then."""
+        """Return a table's CREATE TABLE statement, and the server's `gtid_executed` just after it was read."""
         clusters = {item["metadata"]["name"]: item for item in self._api.list("innodbclusters")}
         if self._cluster not in clusters:
             raise NotFound(f"the InnoDBCluster {self._cluster} no longer exists, so its password is unknown")
@@ -46,7 +46,10 @@ class LiveServer:
 
     @staticmethod
     def wait_until_archived(archive: Archive, executed: GtidSet) -> Extent:
-        """Wait up to `CATCH_UP_SECONDS` for `executed` to be archived. Return the extent, even after a timeout."""
+        """Wait up to `CATCH_UP_SECONDS` for the GTID set `executed` to be archived.
+
+        Returns the range that the archive now covers, even if the wait timed out.
+        """
         for _ in poll(CATCH_UP_SECONDS, interval=1):
             if archive.extent().last.known.contains(executed):
                 break

@@ -104,7 +104,7 @@ class ArchiveReader:
                         continue
                     if rows:
                         if expected not in ((history, piece.number, position > 0), (history, piece.number - 1, False)):
-                            # Discard the cached table layouts, because DDL may have changed a table since then.
+                            # Discard the cached table layouts, because DDL may have run since they were read.
                             rows.forget_layouts()
                         rows.begin(self._definitions[history].layout, Place(piece.number, position, transaction.gtid))
                     found(summary := summarize(transaction, reader, history, rows))
@@ -121,7 +121,7 @@ class ArchiveReader:
         archive = extent.archive
         piece = archive.piece(extent.find(lambda piece: gtid in piece.known))
         if gtid not in piece.gtids:
-            # The previous manifest may be damaged, which would mislead `find`. Read it so that its error is raised.
+            # A damaged manifest just before this one can mislead `find`. Reading that manifest raises its error.
             archive.piece(piece.number - 1)
             raise ToolError(f"the manifest that lists {gtid} is damaged. Run `tiphys binlogs status`.")
         with open_piece(archive.bucket, piece, self._keyring_for(piece)) as reader:
@@ -197,7 +197,7 @@ class ArchiveReader:
             return bool(piece.first_commit and piece.first_commit <= window.end and piece.newest >= window.begin)
 
         for extent in self._overlapping(window):
-            # Start one piece earlier, so that a damaged manifest at the start of the range is reported.
+            # Include the binlog piece before the time range, so that a damaged manifest at the boundary is reported.
             first = max(extent.find(lambda piece: piece.newest >= window.begin) - 1, extent.first.number)
             last = min(extent.find(lambda piece: piece.newest > window.end), extent.last.number)
             numbers, quiet = range(first, last + 1), not sys.stderr.isatty()

@@ -58,7 +58,7 @@ class RowSearch:
         self._current, self.hits = (find, place), set()
 
     def forget_layouts(self) -> None:
-        """Discard the cached layouts, because DDL may have changed a table."""
+        """Discard the cached table layouts, because DDL may have changed a table."""
         self._layouts.clear()
 
     def wants(self, change: Change) -> bool:

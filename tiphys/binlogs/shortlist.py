@@ -26,9 +26,10 @@ from tiphys.binlogs.summary import Change, Summary
 _MOST_HARMFUL_FIRST = ("drop", "truncate", "delete", "update", "alter", "rename")
 _UNUSUAL_ONE_IN = 20
 _MAX_SHAPES = 1000
-"""Maximum number of distinct transaction shapes (row count, tables, columns and statement) per table and change kind.
+"""Maximum number of transaction shapes that are tracked for each table and kind of change.
 
-In a workload with more variety than this, a rare shape is not a sign of a mistake.
+A shape is a combination of row count, tables, columns and statement. In a workload with more shapes than this, a rare
+shape is not a sign of a mistake.
 """
 _EXACT_ROWS = 16
 _LITERALS = re.compile(r"""(?:(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|/\*.*?\*/|-?\b\d[\w.]*|NULL\b)[\s,()]*)+""")
@@ -140,7 +141,7 @@ class Shortlist:
         return _interleave([largest, unusual])
 
     def _keep(self, best: list[_Entry], entry: _Entry) -> None:
-        # Keep one extra entry, so that the size of the largest omitted transaction can be reported.
+        # Keep one transaction more than the limit, so that the size of the largest omitted one can be reported.
         (heapq.heappushpop if len(best) > self._limit else heapq.heappush)(best, entry)
 
     def _wanted_changes(self, summary: Summary) -> dict[Change, int | None]:

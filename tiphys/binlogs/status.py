@@ -16,7 +16,10 @@ from tiphys.binlogs.text import wrap
 from tiphys.runs.backups import age
 
 SILENT_SECONDS = 60.0
-"""An archiver is reported as stopped if the age of its status exceeds both this limit and its maximum lag."""
+"""Minimum age of an archiver's status at which the archiver is reported as stopped.
+
+If the archiver's configured maximum lag is longer, that applies instead.
+"""
 
 
 def backup_spans(bucket: Bucket, backups: Sequence[Backup]) -> tuple[dict[str, Span], list[str]]:

@@ -72,7 +72,7 @@ def summarize(
             _add_rows(summary, event, *tables[event.data[TABLE_ID]], checksum_bytes, consumer)
         elif code == QUERY:
             query = read_query(event, checksum_bytes, whole=False)
-            # Save the character set for the Rows_query events that follow BEGIN, because they do not record their own.
+            # Remember this character set, because the Rows_query events that follow BEGIN do not record one.
             encoding = query.encoding
             _add_statement(summary, query.schema, query.readable)
         elif code == _ROWS_QUERY:

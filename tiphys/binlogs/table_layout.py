@@ -112,9 +112,10 @@ def logged_layout(event_data: bytes, table: TableMap) -> Layout:
 
 
 def named_layout(logged: Layout, definition: Definition, source: str, max_hidden: int = 0) -> Layout | None:
-    """Return `logged` with the column names, ENUM and SET members and key from `definition`.
+    """Return a copy of the layout `logged`, completed from the table's `definition`.
 
-    Returns None if the definition does not match the logged columns.
+    The definition supplies the column names, the ENUM and SET values, and the key. Returns None if the definition does
+    not match the logged columns.
 
     Args:
         max_hidden: The number of hidden columns that functional indexes may have added at the end.

@@ -63,7 +63,7 @@ def parse_window(
         return Window(center - width, center + width, center)
     end = archive_end if until is None else _parse_time_option("--until", until, now)
     begin = end - width if since is None else _parse_time_option("--since", since, now)
-    # If `--until` is a time of day and falls before the start, the user may mean its next occurrence.
+    # If `--until` is a time of day that falls before the start of the range, the user may mean the next day.
     if until and begin > end and _CLOCK.fullmatch(until):
         later = _parse_time_option("--until", until, now + timedelta(hours=12))
         end = later if until[0].isdigit() and later - begin <= timedelta(hours=12) else end

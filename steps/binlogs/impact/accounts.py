@@ -34,12 +34,16 @@ class Accounts:
         the source had `partial_revokes` enabled.
         """
         self._can_create: dict[tuple[Account, Name], bool] = {}
-        """Whether each account has a permanent (True) or temporary (False) CREATE privilege on a table of the copy."""
+        """The CREATE privileges on tables of the restored copy, keyed by account and table.
+
+        The value is True for a permanent privilege, and False for one that is revoked after the replay.
+        """
 
     def restore_grant(self, statement: Statement, change: AccountChange) -> None:
         """Record a grant from the backup.
 
-        The restore omits grants on nonexistent tables, so such a grant is scheduled to run before the replay.
+        The restore omits grants on nonexistent tables. Such grants are therefore added to the statements that run
+        before the replay.
         """
         if all(
             self._is_replayed(account.user) and _subject(account) not in self._existence.only_in_source

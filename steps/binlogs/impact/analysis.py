@@ -61,7 +61,7 @@ def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Resto
     except DamagedArchive:
         if not plan.skipped:
             raise
-    # Retry without reading the skipped transactions, because the damage may be limited to them.
+    # The damage may affect only transactions that the user skips, so retry without reading those.
     return _analyze(plan, keyring, copy, dump, plan.gtids)
 
 
@@ -75,7 +75,7 @@ def _analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Rest
 
 
 class _Pass:
-    """One pass of the analysis over all transactions. The pass is repeated if it discovers new `Hints`."""
+    """One pass of the replay analysis over all transactions. The pass is repeated if it discovers new `Hints`."""
 
     def __init__(self, plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints) -> None:
         self._plan, self._refused, self._script = plan, copy.refused, Script()
@@ -140,9 +140,9 @@ class _Pass:
                     self._script.edit(step.position, rewrite)
 
     def _refuse_rows(self, gtid: Gtid, name: Name, message: str) -> None:
-        """Stop applying changes to a table if it caused the server error `message`.
+        """Stop applying changes to the table `name` if it caused the server's error.
 
-        The table is assumed to be the cause if `message` mentions it, or if `message` is empty.
+        The table is assumed to be the cause if the error text `message` mentions it or is empty.
         """
         if (not message or ".".join(name) in message) and (table := self._catalog.source.get(name)):
             table.freeze(gtid, "is refused by the server")

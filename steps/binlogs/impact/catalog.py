@@ -185,7 +185,10 @@ class Catalog:
         return self._foreign_keys().get(parent, [])
 
     def below_excluded(self) -> Iterator[tuple[Table, Name]]:
-        """Yield (child table, parent name) for each foreign key that has an ON DELETE action and an excluded parent."""
+        """Yield (child table, parent name) for each foreign key whose parent table is excluded from the recovery.
+
+        Only foreign keys with an ON DELETE action are included.
+        """
         for parent, children in self._foreign_keys().items():
             if parent not in self.copy and not self.wants(parent):
                 yield from ((child, parent) for child, foreign in children if foreign.on_delete)

@@ -18,10 +18,10 @@ Values = Mapping[str, bytes | None]
 
 
 def key_of(values: Values | None, columns: tuple[str, ...], label: tuple[str, ...] = ()) -> int | None:
-    """Return a hash of a key's value, or None if a key part is NULL or not in the row image.
+    """Return a hash of a row's values in the key `columns`, or None if any of them is NULL or missing.
 
-    The hash includes the key's column IDs, or `label` if it is given. Use the same label to get equal hashes for a
-    foreign key value and the parent key that it references.
+    The column IDs are hashed too, unless `label` is given to replace them. Passing the same label makes a foreign key
+    value hash the same as the parent key value that it references.
     """
     parts = tuple(values.get(column) for column in columns) if values else ()
     return hash((label or columns, parts)) if parts and None not in parts else None
@@ -92,7 +92,10 @@ class RowDifferences:
         self._limit()
 
     def apply(self, table: Definition, before: Values | None, after: Values | None) -> frozenset[str]:
-        """Record a row change that both servers apply, and return the columns in which the row differed before."""
+        """Record a row change that both the source and the restored copy apply.
+
+        Returns the columns in which the row differed between the two servers before the change.
+        """
         differing, new = self._forget(key_of(before, table.key)), key_of(after, table.key)
         self._forget(new)
         if differing and new is not None:

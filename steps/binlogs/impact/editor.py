@@ -1,4 +1,4 @@
-"""Applies the edits of a script to the events of a transaction."""
+"""Applies the edits that the replay analysis planned to the events of a transaction."""
 
 from __future__ import annotations
 

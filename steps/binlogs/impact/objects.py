@@ -14,7 +14,10 @@ _COLUMN_CLAUSES = ("ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "RENAME", "ORDER"
 
 
 class Existence:
-    """Tracks the objects that exist on only one server. Each is identified by text such as ``trigger shop.audit``."""
+    """Tracks the objects that exist only on the source or only in the restored copy.
+
+    Each object is identified by text such as ``trigger shop.audit``.
+    """
 
     def __init__(self) -> None:
         self.only_in_copy: set[str] = set()
@@ -84,7 +87,7 @@ class Objects:
         if verb == "DROP":
             for table in [table for table in catalog.source if table.schema == name.schema]:
                 if (removed := catalog.remove(step, table)) and step.skipped:
-                    # The DROP is skipped, so the copy keeps this table's rows, which may reference other tables.
+                    # The user skips this DROP, so the restored copy keeps rows that may reference other tables.
                     removed.rows.unknown_extra = True
             if not step.skipped:
                 catalog.copy = {table: found for table, found in catalog.copy.items() if table.schema != name.schema}
@@ -99,7 +102,7 @@ class Objects:
         if verb == "DROP":
             del catalog.schemas[name.schema]
         elif verb == "CREATE":
-            # IF NOT EXISTS may have had no effect on an excluded schema, so its character set is unknown.
+            # An excluded schema may already have existed, so after IF NOT EXISTS its character set is unknown.
             certain = catalog.wants(name) or "IF" not in statement.modifiers
             catalog.schemas.setdefault(name.schema, charset if certain else "")
         elif charset:
@@ -111,7 +114,7 @@ class Objects:
     def program(self, step: Step, statement: Statement) -> Rewrite | None:
         """Analyze a statement that changes a procedure, function, event or library."""
         name = statement.names[0]
-        if not name.schema:  # Only loadable functions have no schema. Their statements are sent unchanged.
+        if not name.schema:  # A name without a schema is a loadable function. Send its statement unchanged.
             return None
         new_name = statement.new_name if statement.kind == "EVENT" else None
         if not self._catalog.wants(Name(name.schema)):
@@ -150,7 +153,10 @@ class Objects:
         return None
 
     def without_unknown_places(self, statement: Statement) -> str:
-        """Return CREATE TABLE or ALTER TABLE without the tablespaces and directories that the restored copy lacks."""
+        """Return a CREATE TABLE or ALTER TABLE statement that the restored copy can run.
+
+        Clauses are removed if they refer to tablespaces or directories that the copy lacks.
+        """
         body, replacements = statement.body.rest(), dict[Token, str]()
         if statement.verb == "CREATE":
             body.group()  # Skip the column list, because TABLESPACE is not a reserved word and can be a column name.

@@ -39,12 +39,12 @@ class Dependencies:
         self.note_keys()
 
     def note_keys(self) -> None:
-        """Record the current foreign keys. Call this after each statement."""
+        """Record the foreign keys that the restored copy currently has. Call this after each statement."""
         for table in self._catalog.copy.values() if self._catalog.only else ():
             self._keys[table].update(table.copy.foreign.values() if table.copy else ())
 
     def note_rows(self, event: Event, layout: TableMap) -> None:
-        """Set a flag if a row event is an update and the server did not log its foreign key cascades."""
+        """Record whether the binlog contains an update whose foreign key cascades were not logged."""
         if self._catalog.only and ROW_EVENTS[event.type] == "update" and layout.schema not in SYSTEM_SCHEMAS:
             self._unlogged_updates |= not flags_of(event) & CASCADES_LOGGED
 

@@ -24,7 +24,10 @@ def described_by(table: Table, layout: TableMap) -> Definition | None:
 
 
 def fit(table: Table, layout: TableMap) -> RowRule:
-    """Return the row rule for a table in the restored copy. Raise DoesNotFit if no rule gives a correct result."""
+    """Return the rule for applying a table's row events to the restored copy.
+
+    Raises DoesNotFit if no rule gives a correct result.
+    """
     if table.source is table.copy and not table.rows and not table.skipped_names:
         return UNCHANGED
     source, copy = described_by(table, layout), table.copy

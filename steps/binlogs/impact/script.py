@@ -61,7 +61,7 @@ OMIT = Rewrite()
 
 @dataclass
 class Cause:
-    """The reason why an object first diverged from the source, and the transactions that cause conflicts for it."""
+    """The reason why a restored object first diverged from the source, and the transactions affected by that."""
 
     reason: str
     gtids: list[Gtid] = field(default_factory=list)

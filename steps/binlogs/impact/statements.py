@@ -87,7 +87,7 @@ class Statements:
     def _define_table(
         self, step: Step, query: Query, statement: Statement, follow: Callable[..., Rewrite | None]
     ) -> Rewrite | None:
-        """Analyze CREATE or ALTER TABLE, which can refer to tablespaces and parent tables that the copy lacks."""
+        """Analyze CREATE or ALTER TABLE, which can use tablespaces and parent tables that the restored copy lacks."""
         if (sql := self._objects.without_unknown_places(statement)) != statement.sql:
             statement = parse(sql, query.schema, query.sql_mode, self._fold_case)
         result = follow(self._catalog, step, statement)

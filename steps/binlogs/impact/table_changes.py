@@ -54,7 +54,7 @@ def alter_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     if old_keys[:1] != new_keys[:1]:
         table.rows.lose_keys()
     elif old_keys != new_keys:
-        # A key was added or changed, and its values were not tracked for rows that differ between the servers.
+        # A unique or foreign key was added or changed, so its values are unknown for the rows that differ.
         # Assume that the restored copy has key values that the source lacks.
         table.rows.unknown_extra |= table.rows.has_extra or bool(table.rows.changed)
     if _only_renames(statement):
@@ -86,7 +86,7 @@ def _omit(catalog: Catalog, step: Step, name: Name, action: str) -> Rewrite:
 def _skip(table: Table, statement: Statement, before: Definition | None) -> None:
     """Record the differences that a skipped ALTER TABLE causes."""
     table.skipped_names |= _names_in(statement) or {""}
-    # Mark converted columns as different, because a conversion can lose data even if it is reverted later.
+    # Mark a column whose type changes as different, because the conversion can lose data even if it is later reverted.
     if before and table.source:
         old = {column.id: column.storage for column in before.columns}
         table.rows.changed_anywhere |= {
@@ -113,7 +113,7 @@ def _blocking_reason(table: Table, statement: Statement, before: Definition | No
 
 
 def _drop_added_key(step: Step, table: Table, statement: Statement) -> Rewrite | None:
-    """If an ALTER TABLE adds a real key, extend it to drop the invisible primary key that the restore added."""
+    """Extend an ALTER TABLE that adds a key, so that it also drops the invisible primary key added by the restore."""
     definition, body = table.source, statement.body.rest()
     if not table.added_key or definition is None or not (definition.key or definition.counter):
         return None

@@ -20,7 +20,7 @@ def create_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite 
     """Analyze CREATE TABLE. Return None if the statement is sent unchanged."""
     name, body = statement.names[0], statement.body.rest()
     if "IF" in statement.modifiers and (name in catalog.source or (name not in catalog.gone and catalog.find(name))):
-        # Assume that IF NOT EXISTS made this a no-op, because the table is known or may exist as an excluded table.
+        # The table exists, or may exist as an excluded table, so assume that CREATE TABLE IF NOT EXISTS did nothing.
         return None if name in catalog.copy else OMIT
     table = Table(step.position, absence="it was created under an excluded name")
     wanted = catalog.wants(name) or table.origin in catalog.hints.needed
@@ -58,7 +58,7 @@ def create_view(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     wanted = catalog.wants(name) or view.origin in catalog.hints.needed
     if (result := _add_table(catalog, step, name, view, wanted, problem)) or statement.verb != "ALTER":
         return result
-    # Replace ALTER with CREATE, because the view may have been broken and therefore omitted from the backup.
+    # Replace ALTER with CREATE, because the restored copy may lack the view. Backups omit broken views.
     return Rewrite(replace_tokens(statement.sql, {statement.body.tokens[0]: "CREATE"}))
 
 
@@ -76,11 +76,11 @@ def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
             continue
         table, in_copy = catalog.remove(step, name), catalog.copy.get(name)
         if step.skipped and in_copy:
-            # The DROP is skipped, so the copy keeps this table's rows, which may reference other tables.
+            # The user skips this DROP, so the restored copy keeps rows that may reference other tables.
             in_copy.rows.unknown_extra = True
         if step.skipped or (in_copy is None and (table or not catalog.wants(name))):
             continue
-        # This is also true if neither server is known to have the table, because both values are then None.
+        # The next condition also holds for a table that is unknown on both servers, because both values are None.
         if in_copy is table:
             catalog.copy.pop(name, None)
             dropped.append(name)
@@ -133,7 +133,7 @@ def rename(catalog: Catalog, step: Step, old: Name, new: Name, *, possible: bool
 
 
 def forget_rows(catalog: Catalog, table: Table) -> None:
-    """Record that a table was emptied on the source, but keeps its rows and AUTO_INCREMENT counter in the copy."""
+    """Record that a table was emptied only on the source. The restored copy keeps its rows and AUTO_INCREMENT value."""
     catalog.hints.counted.update([table.origin] if table.copy and table.copy.counter else [])
     table.rows = RowDifferences(unknown_extra=True, reserved=table.next_id)
 
@@ -177,7 +177,7 @@ def _is_dropped(catalog: Catalog, table: Table) -> bool:
 
 
 def _continue_table(catalog: Catalog, name: Name, table: Table, definition: Definition | None) -> None:
-    """Treat a table that was dropped and recreated on the source as the table that the restored copy kept.
+    """Link a table that the source dropped and recreated to the original table, which the restored copy still has.
 
     The columns of the two tables are matched by name.
     """

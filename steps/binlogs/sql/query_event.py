@@ -24,7 +24,10 @@ _CODECS = {
     "eucjpms": "euc_jp",
     "ascii": "utf-8",
 }
-"""Maps MySQL character sets to Python codecs, if Python lacks the MySQL name or uses it for a different encoding."""
+"""Maps MySQL character set names to Python codec names.
+
+A name is listed only if Python does not know it or uses it for a different encoding.
+"""
 
 
 @dataclass(frozen=True)
