@@ -118,7 +118,8 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
             if sealed:
                 # Reserve the name, because a cluster in another namespace may generate the same backup name.
                 writer.claim(layout.INSTANCE_SQL)
-            if cipher:  # prune-backups needs the namespace but cannot decrypt @.json, so store it in a marker object.
+            # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
+            if cipher:
                 writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps({NAMESPACE_FIELD: order.namespace}))
             _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
@@ -182,7 +183,7 @@ def _write_all(
         running = [pool.submit(reader.run) for reader in readers]
         try:
             _write_definitions(writer, snapshot, options, catalog, names)
-            # Check the lock regularly, so that losing it fails the backup now instead of hours later.
+            # Check the instance lock regularly, so that losing it fails the backup at once instead of hours later.
             while wait(running, LOCK_CHECK_SECONDS).not_done:
                 snapshot.check()
         except BaseException:

@@ -10,7 +10,7 @@ MIB = 1024 * 1024
 FIXED_MIB = 116
 """Measured baseline memory of the step: Python, boto3, the client libraries and one connection."""
 READER_MIB = 5
-"""Measured memory per reader for row buffers, LuaJIT and zstd, excluding its upload."""
+"""Measured memory use of one reader thread (row buffers, LuaJIT and zstd), excluding its upload buffers."""
 PART_COPIES = 3
 """Maximum number of upload parts that one reader holds in memory.
 

@@ -142,7 +142,7 @@ def back_up(
     obj = _find_own(kube, wanted) or _create(kube, bucket, settings, wanted)
     name = str(obj["metadata"]["name"])
     _create_s3_secret(kube, obj, settings)
-    # This marker lets prune-backups delete the operator's files if this step is killed and never resumed.
+    # Write a marker object, so that prune-backups can delete the dump if this step is killed and never resumed.
     bucket.put(f"{OPERATOR_REQUESTS}/{name}", dumps({NAMESPACE_FIELD: kube.namespace}))
     try:
         pod = operator_job.wait_for_completion(kube, bucket, name, patience).pod

@@ -17,7 +17,7 @@ def bytes_written(bucket: Bucket, name: str) -> int:
     """Return the size of a dump in the bucket, including the parts of uploads in progress."""
     parts = 0
     for upload in list_uploads(bucket, backup_prefix(name)):
-        # Ignore a failure to list the parts. If the upload has just completed, it is counted as an object instead.
+        # Listing the parts fails if the upload has just completed. Its size is then counted with the objects below.
         with suppress(StepError), translate_errors(f"list parts of {upload.key}", bucket.name):
             pages = bucket.client.get_paginator("list_parts").paginate(
                 Bucket=bucket.name, Key=bucket.full_key(upload.key), UploadId=upload.id
@@ -34,7 +34,7 @@ def is_finished(bucket: Bucket, name: str) -> bool:
 def remove_files(bucket: Bucket, name: str) -> int:
     """Delete the files of an unfinished dump, and return the number deleted.
 
-    There is no risk of deleting files from the operator's next attempt, because MySQL Shell does not start a dump until
+    This cannot delete files that a retry of the operator's Job writes, because MySQL Shell does not start a dump until
     the folder is empty.
     """
     keys, uploads = bucket.keys(backup_prefix(name)), list_uploads(bucket, backup_prefix(name))

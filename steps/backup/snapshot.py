@@ -28,7 +28,7 @@ from steps.mysql.connection import Credentials, query, session
 from steps.polling import poll
 
 LOCK_TIMEOUT_SECONDS = 30
-"""Default time to wait for running DDL to finish. It also limits the wait for a table that a client has locked."""
+"""Default timeout for running DDL to finish. The same timeout applies to a table that a client has locked."""
 BLOCKING_SECONDS = 1
 """Timeout per lock attempt. It is short because a waiting request blocks later ones."""
 GAP_SECONDS = 60.0
@@ -235,8 +235,8 @@ def _lock_instance(control: Any, timeout: float, what: str) -> None:
     for _ in poll(timeout, interval=BLOCKING_SECONDS):
         try:
             query(control, "LOCK INSTANCE FOR BACKUP")
-            # Go back to a long lock timeout. This connection later reads stored generated columns to detect their time
-            # zone, and may have to wait for a client's LOCK TABLES.
+            # Restore the long lock timeout, because later reads on this connection may wait for a client's LOCK TABLES.
+            # This connection has to read table rows to detect the time zone of stored generated columns.
             query(control, f"SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS}")
             return
         except mysql.connector.Error as error:

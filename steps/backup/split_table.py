@@ -75,7 +75,10 @@ def _split_by_integers(
 def _split_by_counting(
     connection: Any, source: TableSource, bounds: KeyRange, chunk_rows: int
 ) -> Iterator[tuple[KeyRange, int]]:
-    """Split a range by scanning the full key. The range is not split if a key column's order is unsupported."""
+    """Split a key range by scanning the primary key and cutting after every `chunk_rows` rows.
+
+    The range is left whole if `can_split_by` rejects one of the key columns.
+    """
     remaining = bounds
     names = ", ".join(value_sql(column) for column in source.key)
     while all(can_split_by(column) for column in source.key):

@@ -288,7 +288,7 @@ def back_up(
         cluster_spec=cluster_spec,
     )
     with (
-        # The lease stops prune-backups from deleting this backup as abandoned if nothing is written for a day.
+        # Hold a lease, or prune-backups would delete this backup as abandoned if it wrote nothing for a day.
         read_lease(bucket, name),
         take_snapshot(
             source.address, SERVER_PORT, credentials, budget.readers, what=source.pod, lock_timeout=lock_timeout

@@ -84,7 +84,7 @@ class TaskQueue:
             return task
 
     def cut(self) -> None:
-        """Signal that a table has been split completely, so no more chunk tasks will be queued for it."""
+        """Signal that all chunk tasks of a table have been queued."""
         with self._changed:
             self._splitting -= 1
             self._changed.notify_all()

@@ -153,7 +153,7 @@ class BackupWriter:
             try:
                 self.bucket.delete(self.prefix + name)
             except StepError as error:
-                # Stop at the first failure, because the remaining deletions would probably fail too, and slowly.
+                # Stop at the first failure, because each remaining deletion would probably be slow and fail too.
                 log("files-not-removed", prefix=self.prefix, files=len(names) - done, reason=str(error))
                 return
         self.unmark()
@@ -206,7 +206,7 @@ class _ChunkStream:
         self.writer.count(block.rows)
 
     def finish(self, chunk: Chunk) -> None:
-        """Complete the object under the name of `chunk`, and write its index file."""
+        """Complete the upload under the file name of `chunk`, and write the chunk's ``.idx`` file."""
         self.upload.key = self.upload.key if self.upload.begun else self.writer.prefix + chunk.file
         self.upload.write(self._compressor.flush())
         self.upload.finish()

@@ -212,7 +212,8 @@ def _read_manifests(
     documents = {name: head for name, head in heads.items() if isinstance(head, dict)}
     errors = {name: head for name, head in heads.items() if isinstance(head, StepError)}
     if errors and not documents and all(map(is_fatal, errors.values())):
-        raise next(iter(errors.values()))  # If every read was refused, the credentials lack a permission.
+        # No manifest could be read, which suggests that the credentials lack a permission.
+        raise next(iter(errors.values()))
     backups, unreadable = [], {name: str(error) for name, error in errors.items()}
     for name, document in documents.items():
         try:
@@ -236,7 +237,7 @@ def _verified(backups: list[Backup], verifications: Mapping[str, Verification], 
 def _verified_unprefixed(
     bucket: Bucket, layer: Bucket, backups: list[Backup], newer: Mapping[str, Verification], refused: set[str]
 ) -> list[Backup]:
-    """Attach verification results to backups that are stored outside the bucket's prefix.
+    """Attach verification results to backups that are stored outside the bucket's configured key prefix.
 
     The results themselves may be stored inside or outside the prefix.
     """
@@ -335,7 +336,7 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
     objects = list_objects(bucket, backup_prefix(name))
     keys = tuple(item.key for item in objects)
     if backup_prefix(name) + MANIFEST in keys or not (objects or uploads):
-        return None  # The backup was finished or deleted after the listing.
+        return None  # The backup was finished or deleted after the bucket was listed.
     newest = max([*(item.modified for item in objects), *(item.begun for item in uploads)])
     ours, namespace = origin_of(bucket, name, keys)
     return UnfinishedBackup(name, newest, sum(item.size for item in objects), keys, uploads, ours, namespace)

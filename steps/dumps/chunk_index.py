@@ -40,7 +40,8 @@ class ChunkIndex:
         """Add the next block of row data, which may end in the middle of a row."""
         begin, self.length = self.length, self.length + len(rows)
         while self.length >= self._next:
-            # Find the first row end after the MiB boundary. If the boundary was in an earlier block, search from 0.
+            # Find the end of the first row that reaches the next multiple of `INTERVAL`.
+            # If that multiple lies in an earlier block, search from the start of this block.
             offset = max(0, self._next - begin - 1)
             newline = bytes(rows[offset:]).find(b"\n")
             if newline < 0:

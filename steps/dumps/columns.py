@@ -47,7 +47,10 @@ _ROUND_TRIP_CHARSETS = frozenset(
 The others have characters that Unicode lacks, or map two characters to the same code point.
 """
 _WIDE_CHARSETS = frozenset({"ucs2", "utf16", "utf16le", "utf32"})
-"""Wide character sets. An ENUM column in one of these can be loaded by numeric index only from a binary string."""
+"""Character sets that use at least two bytes per character.
+
+An ENUM column in one of these character sets accepts a numeric index only as a binary string.
+"""
 _PLAIN = frozenset({"decimal", "double", "float", "date", "datetime", "timestamp", "time", "year"})
 _INTEGER = frozenset({"tinyint", "smallint", "mediumint", "int", "bigint"})
 
@@ -145,9 +148,9 @@ class Column:
             # Write the ENUM error value as index 0. Its text is '', which may also be a valid member of the ENUM.
             return f"IF({name} = 0, {self._zero}, {value})"
         if kind == "set" and "" in self.labels:
-            # If the value includes the member '', write it as a bitmask, because the text form would lose that member.
-            # Pad the bitmask to 20 digits, so that it is not mistaken for a member's name and its length is a multiple
-            # of every character width (1, 2 or 4 bytes).
+            # Write a SET value as a bitmask if it includes the member '', which the text form would lose.
+            # Pad the bitmask to 20 digits, so that it is not mistaken for the name of a SET member.
+            # A length of 20 bytes is also a multiple of every character width (1, 2 or 4 bytes).
             number = f"CAST({name} AS UNSIGNED)"
             digits = f"LPAD({number}, 20, '0')"
             written = f"CAST({digits} AS BINARY)" if self.encoded else digits
@@ -158,8 +161,8 @@ class Column:
     def _zero(self) -> str:
         """A literal that LOAD DATA reads as ENUM index 0: a string of zeros that is not one of the ENUM's values."""
         if self.encoded:
-            # The server converts a binary string whose length is not a multiple of the character width. Four digits
-            # avoid that in both UTF-16 and UTF-32.
+            # The server converts a binary string unless its length is a multiple of the character width.
+            # Use four digits, because 4 bytes is a whole number of characters in both UTF-16 and UTF-32.
             return "_binary'0000'"
         return next((f"'{'0' * digits}'" for digits in range(1, 6) if "0" * digits not in self.labels), "''")
 

@@ -27,7 +27,7 @@ _SKIPPED = _skipped(_SINGLE, _DOUBLE)
 _BY_MODE = {"ANSI_QUOTES": _skipped(_SINGLE, '"[^"]*"'), "NO_BACKSLASH_ESCAPES": _skipped("'[^']*'", '"[^"]*"')}
 """Regular expressions that match literals and comments, by SQL mode.
 
-If both modes are set, NO_BACKSLASH_ESCAPES takes precedence.
+NO_BACKSLASH_ESCAPES takes precedence if ANSI_QUOTES is also set.
 """
 _MODE = re.compile(r"(?:/\*!\d*\s*)?SET\s+(?:SESSION\s+)?sql_mode\s*=\s*(.*)", re.IGNORECASE | re.DOTALL)
 _DELIMITER = re.compile(r"[ \t]*DELIMITER[ \t]+(\S+)[^\n]*(?:\n|\Z)", re.IGNORECASE)
@@ -86,7 +86,7 @@ def statements(text: str) -> Iterator[Statement]:
         if skipped := mode.match(text, position):
             token = skipped.group()
             if delimiter != ";" and skipped.lastgroup == "comment" and _AFTER_PROGRAM.match(text, skipped.end()):
-                # If a routine ends in a comment, the dump's delimiter is part of that comment. Strip it from the token.
+                # If a routine ends in a line comment, that comment includes the dump's delimiter. Strip the delimiter.
                 token = token.removesuffix(delimiter)
             parts.append(token)
             position += len(token)
@@ -154,7 +154,7 @@ def table_shape(sql: str) -> TableShape:
     for line in bare.splitlines()[1:]:
         if column := _COLUMN.match(line):
             definition = column.group(2)
-            # Skip virtual columns. Group Replication does not accept a unique key on them in place of a primary key.
+            # Skip virtual columns, because Group Replication cannot use a unique key on them as a primary key.
             if "NOT NULL" in definition and " VIRTUAL" not in definition:
                 not_null.add(column.group(1))
             primary = primary or " PRIMARY KEY" in definition
@@ -197,8 +197,8 @@ def _strip_literals(sql: str) -> str:
 def computed_parts(sql: str) -> frozenset[str]:
     """Return the names of a table's generated columns.
 
-    If an index, a check constraint or the partitioning uses an expression, an empty string is added to the set as a
-    flag.
+    The set also contains an empty string if the table uses an expression elsewhere: in an index, a check constraint or
+    its partitioning.
     """
     columns = frozenset(map(unquoted, _GENERATED.findall(_strip_literals(sql))))
     return columns | {""} if _EXPRESSION.search(blank_quoted(sql)) else columns

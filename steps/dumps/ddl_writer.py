@@ -162,8 +162,8 @@ def _session_settings(connection: Any, schema: str, row: Mapping[str, str], end:
             before += f"/*!50003 SET @{saved} = @@{name} */ {end}\n"
             before += f"/*!50003 SET {name:<21} = '{row[name]}' */ {end}\n"
             after = f"/*!50003 SET {name:<21} = @{saved.strip()} */ {end}\n" + after
-    # A stored program's parameters and variables inherit the schema's collation at creation time. If that collation has
-    # changed since, switch back to it while the program is created.
+    # A stored program's parameters and variables inherit the schema's collation at creation time.
+    # If the schema's collation has changed since then, switch to the original one while the program is created.
     original, current = row["Database Collation"], _text(query(connection, "SELECT @@collation_database")[0][0])
     if original != current:
         before = f"{_alter_collation(schema, original)} {end}\n{before}"
@@ -199,8 +199,8 @@ def _definition(row: Mapping[str, str], key: str, description: str) -> str:
         raise StepError(
             f"This user cannot read the definition of {description}. Grant it SHOW_ROUTINE, EVENT and TRIGGER."
         )
-    # If the last line may end in a comment, add a newline. Otherwise other loaders would read the delimiter as part of
-    # the comment.
+    # Add a newline if the definition may end in a line comment.
+    # Without the newline, other dump loaders would read the delimiter as part of the comment.
     last_line = row[key].rpartition("\n")[2]
     return row[key] + ("\n" if "--" in last_line or "#" in last_line else "")
 
@@ -333,7 +333,7 @@ def users(connection: Any, header: Header, accounts: list[tuple[str, str]]) -> s
         created = created.replace("CREATE USER", "CREATE USER IF NOT EXISTS", 1)
         created = _with_attribute(connection, account, created)
         default = ""
-        # Set default roles later, because a role may be created after the accounts that use it.
+        # Set the default roles after all accounts exist, because a role may be created after an account that uses it.
         if " DEFAULT ROLE " in created:
             created, _, rest = created.partition(" DEFAULT ROLE ")
             roles, _, tail = rest.partition(" REQUIRE ")

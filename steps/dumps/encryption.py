@@ -63,7 +63,7 @@ class Key:
 
     @property
     def fingerprint(self) -> str:
-        """An identifier that does not reveal the key."""
+        """A short hash that identifies the key without revealing it."""
         return hmac.digest(self.raw, b"tiphys backup key", "sha256").hex()[:16]
 
     @classmethod
@@ -326,7 +326,7 @@ class DecryptingStream:
                 "Restore from a different backup."
             ) from None
         self._number += 1
-        # Set this flag only after authentication, so that a read after an error cannot look like end of file.
+        # Set `_ended` only after the segment is authenticated, or a read after an error could look like end of file.
         self._ended = last
         return plaintext
 

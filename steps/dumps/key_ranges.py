@@ -23,7 +23,10 @@ _HEX, _DECIMAL, _TIME = re.compile(r"(?:[0-9A-F]{2})*"), re.compile(r"-?[0-9]+(\
 
 
 def can_split_by(column: Column) -> bool:
-    """Return whether a table can be split on this column, which requires a known order and exact literals."""
+    """Return whether a table can be split into key ranges on this column.
+
+    The column's type must have a known sort order, and its values must be expressible as exact literals.
+    """
     kind = column.type.lower()
     return not column.generated and (column.integer or kind in _BYTES or kind in _TIMES or kind == "decimal")
 
@@ -78,7 +81,7 @@ class KeyRange:
         """Return the SQL condition on the leading key columns, or an empty string if the range is unbounded."""
         parts = []
         if self.low and self.high:
-            # This condition is logically redundant, but it lets the optimizer use a single index range scan.
+            # The BETWEEN condition is logically redundant, but it lets the optimizer use a single index range scan.
             first, last = literal(columns[0], self.low[0]), literal(columns[0], self.high[0])
             parts.append(f"{quoted(columns[0].name)} BETWEEN {first} AND {last}")
         if self.low and not (self.high and len(self.low) == 1):

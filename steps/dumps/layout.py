@@ -47,7 +47,7 @@ MULTIFILE = "multifile_schema_ddl"
 See ``modules/util/dump/capability.cc`` in MySQL Shell 9.3.
 """
 SEPARATE_FILES = ("libraries", "events", "routines")
-"""Object types that have their own files beside ``S.sql`` in a multifile dump, in creation order."""
+"""Object types that a multifile dump stores outside a schema's main SQL file, in creation order."""
 _RESERVED_SUFFIXES = (".pre", ".triggers", *(f".{kind}" for kind in SEPARATE_FILES))
 """Suffixes that a base name must not end with.
 
@@ -231,7 +231,7 @@ class Schema:
 
     @property
     def beside(self) -> list[str]:
-        """Suffixes of the schema's SQL files other than ``S.sql``."""
+        """File name suffixes of the schema's additional SQL files, which hold libraries, events and routines."""
         objects = {"libraries": self.libraries, "events": self.events, "routines": self.functions + self.procedures}
         return [f"{kind}.sql" for kind in SEPARATE_FILES if self.multifile and objects[kind]]
 
@@ -329,7 +329,7 @@ class Table:
             partitions=list(document.get("partitions") or []),
             basenames=dict(document.get("basenames") or {}),
             charset=str(options.get("defaultCharacterSet") or "utf8mb4"),
-            # Share one dict between tables to save memory, because a dump may have tens of thousands of tables.
+            # Reuse the default `_DIALECT` dict to save memory, because a dump may have tens of thousands of tables.
             dialect=_DIALECT if dialect == _DIALECT else dialect,
             histograms=[
                 Histogram(str(item["column"]), int(item["buckets"]), bool(item.get("autoUpdate", False)))

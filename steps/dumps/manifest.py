@@ -24,7 +24,7 @@ FORMATS = (1, FORMAT)
 PHYSICAL, PHYSICAL_FORMAT = "physical", 3
 """The `method` and `format` values in the manifest of a physical backup.
 
-Earlier releases list a backup in this format as unreadable and never delete it.
+Tiphys releases that predate physical backups list this format as unreadable, so they never delete such a backup.
 """
 
 
@@ -163,7 +163,7 @@ class Manifest:
                 **({PHYSICAL: self.physical} if self.physical else {}),
             }
         )
-        # Serialize the file entries one at a time. A single call would need 300 MiB of memory for 30,000 tables.
+        # Serialize the file entries one at a time, because doing it in one call needs 300 MiB for 30,000 tables.
         content = io.BytesIO()
         content.write(head.removesuffix(b"\n}") + b',\n    "files": {')
         for number, name in enumerate(sorted(self.files)):

@@ -19,7 +19,7 @@ from steps.errors import BadParameters, Refused
 from steps.log import Progress
 
 CONCURRENCY = 8
-"""Number of metadata files to read concurrently. A dump has several for each table."""
+"""Number of metadata files to read concurrently. A dump has several such files for each table."""
 
 CAPABILITIES = ("partition_awareness", layout.MULTIFILE)
 """The dump capabilities that Tiphys supports.
@@ -187,8 +187,8 @@ class _MetadataReader:
                 f"{self.source.place} contains the file {name}, which is not listed in {MANIFEST}. Restore from a "
                 "different backup."
             )
-        # Skip this check for an encrypted file. The manifest's hash is of the ciphertext, and decryption has already
-        # authenticated the content.
+        # The manifest has the hash of an encrypted file's ciphertext, so the decrypted content would not match it.
+        # Skipping the hash check is safe for an encrypted file, because decryption has already authenticated it.
         if expected and not self.encrypted and hashlib.sha256(content).hexdigest() != expected.sha256:
             raise InvalidDump(
                 f"The SHA-256 of {name} does not match the manifest. The backup is damaged. Restore from a "
@@ -242,7 +242,7 @@ def read_plan(
     chosen = {schema: frozenset(t for s, t in tables if s == schema) for schema, _ in tables if schema not in only}
     names = [name for name in loadable if name in only or name in chosen or not (only or chosen)]
     # Use the number of JSON files as the progress total. It is an upper bound on the number of tables.
-    # The end of this phase is not logged, because the phase is usually short.
+    # Reading the metadata is usually quick, so its completion is not logged.
     bar = Progress("backup metadata", sum(file.endswith(".json") for file in reader.sizes), "tables")
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         schemas = tuple(_schema(reader, pool, name, instance.basenames, chosen.get(name), bar) for name in names)

@@ -48,7 +48,7 @@ def secret_name(backup: str) -> str:
 
 
 def new_s3_secret(backup: Object, settings: Settings) -> Object:
-    """Return the Secret that provides the files in the Job's ``~/.aws``. It is owned by the MySQLBackup."""
+    """Return the Secret that is mounted as ``~/.aws`` in the operator's backup Job. The MySQLBackup owns it."""
     key = {
         "aws_access_key_id": settings.access_key,
         "aws_secret_access_key": settings.secret_key,
@@ -73,14 +73,14 @@ def _section(values: Mapping[str, str | None]) -> str:
 def new_mysqlbackup(
     name: str, cluster: str, settings: Settings, options: Mapping[str, Any], workflow: str, administrator: str
 ) -> Object:
-    """Return a MySQLBackup that writes its dump to the folder of the backup with this name.
+    """Return a MySQLBackup resource that makes the operator write a dump to the folder of the backup `name`.
 
     Args:
         workflow: Name of the requesting workflow, or empty.
         administrator: The cluster's administrator account. Like the operator's accounts, it is excluded from the dump.
     """
-    # The operator cannot exclude accounts by wildcard, so system accounts with generated names end up in the dump. A
-    # restore skips those accounts.
+    # The operator cannot exclude accounts by wildcard, so system accounts with generated names end up in the dump.
+    # This is harmless, because a restore skips system accounts.
     users = [user for user in (*SYSTEM_USERS, administrator) if "*" not in user]
     prefix = settings.prefix + FOLDER
     s3 = {"bucketName": settings.bucket, "prefix": prefix, "config": secret_name(name), "profile": PROFILE}

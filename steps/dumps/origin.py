@@ -24,20 +24,21 @@ BACKUP_NAME = re.compile(r"(?P<cluster>[a-z]([a-z0-9-]*[a-z0-9])?)-\d{8}-\d{6}")
 def origin_of(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str]:
     """Return whether Tiphys started a backup, and the namespace that it was started in (empty if unknown).
 
-    First look for a marker object, which Tiphys writes for operator backups and (except in earlier versions) for
-    encrypted backups. If there is no marker, inspect ``@.json``. If that file is missing too, check whether the
-    backup's name has the format that Tiphys uses.
+    Tiphys writes a marker object for operator backups and, in recent releases, for encrypted backups. If there is no
+    marker, the answer is taken from ``@.json``. If that file is missing too, the backup's name must have the format
+    that Tiphys uses.
     """
     marker = f"{OPERATOR_REQUESTS}/{name}"
     if marker in bucket.keys(marker):
-        with suppress(ObjectNotFound, ObjectUnreadable, InvalidDump):  # Markers from older releases are empty.
+        # Older releases wrote empty marker objects, which are not valid JSON.
+        with suppress(ObjectNotFound, ObjectUnreadable, InvalidDump):
             return True, str(loads(marker, bucket.get(marker)).get(NAMESPACE_FIELD) or "")
         return True, ""
     try:
         if backup_prefix(name) + INSTANCE in keys:
             content = bucket.get(backup_prefix(name) + INSTANCE)
-            # An encrypted @.json must come from Tiphys. The namespace stays unknown, because the key to decrypt the
-            # file would be in tiphys.json, which an unfinished backup lacks.
+            # Only Tiphys encrypts @.json, so the backup is ours.
+            # The namespace cannot be decrypted, because the data key is in tiphys.json, which is not written yet.
             if content.startswith(MAGIC):
                 return True, ""
             instance = loads(INSTANCE, content)

@@ -199,12 +199,12 @@ def find_resumable(
                     f"A restore of {other.backup} has replaced {other.scope} but is not finished. Nothing was changed. "
                     "Run that restore again first, with the same parameters."
                 )
-            continue  # The other restore has replaced nothing, so a new restore can discard it.
+            continue  # This unfinished restore has not swapped any tables, so a new restore can discard it.
         leftovers = other.scope.conflicts(there)
         if other.phase == ROLLING_BACK and other in matching:
             return other
-        # Ignore an unfinished restore whose objects have since been dropped, unless it was interrupted while moving
-        # existing objects aside or moving them back.
+        # Ignore an unfinished restore if the objects that it created have since been dropped.
+        # The exception is a restore that was interrupted while moving existing objects aside or back.
         if not leftovers and other.phase not in ("aside", ROLLING_BACK):
             continue
         remedy = f"drop {', '.join(leftovers)} and run the restore again" if leftovers else "run it again"
@@ -310,7 +310,7 @@ def begin_restore(
 
 
 def add_moves(connection: Any, restore: Restore, moves: Iterable[Sequence[str]]) -> None:
-    """Record more objects that a restore moves aside, in the ``restore_aside`` table."""
+    """Append rows to ``restore_aside``, the table that lists the existing objects that a restore moves or drops."""
     last = f"SELECT COALESCE(MAX(number), -1) FROM {SCHEMA}.restore_aside WHERE restore_id = %s"
     for number, move in enumerate(moves, query(connection, last, [restore.id])[0][0] + 1):
         query(
@@ -409,7 +409,7 @@ def local_infile(connection: Any, restore: Restore) -> Iterator[None]:
     """Enable ``LOAD DATA LOCAL`` for the block, then restore the original setting, even after an earlier crash."""
     parameters = [restore.id]
     if not query(connection, "SELECT @@global.local_infile")[0][0]:
-        # Record the change first, so that a restore that resumes after a crash knows to undo it.
+        # Record the change before making it, so that a restore that resumes after a crash knows to undo it.
         query(connection, f"UPDATE {SCHEMA}.restores SET local_infile = @@server_uuid WHERE id = %s", parameters)
         query(connection, "SET GLOBAL local_infile = ON")
     try:

@@ -18,7 +18,7 @@ from steps.errors import StepError
 READ_BYTES = 64 * 1024
 """Maximum size of one socket read. With TLS, a read returns at most 16 KiB."""
 BLOCK_BYTES = 512 * 1024
-"""Size at which a block of lines is yielded."""
+"""Number of output bytes to accumulate before yielding them as one block of dump lines."""
 MAX_GROWTH = 3
 """Maximum number of output bytes per input byte.
 

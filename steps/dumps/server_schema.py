@@ -262,11 +262,12 @@ class _TableFacts:
         self._triggers = read("trigger_name", "triggers", order, owner="event_object_table")
 
     def table(self, row: tuple[Any, ...], known: dict[Column, Column]) -> TableInfo:
-        """Build the `TableInfo` for one table of the batch."""
+        """Build a `TableInfo` from a table's row in `information_schema.tables` and its prefetched metadata."""
         name = str(row[0])
         columns = [known.setdefault(column, column) for column in parse_columns(self._columns[name])]
         indexes = self._indexes[name]
-        # An index cannot replace the primary key if it has a nullable column or a functional key part (no column name).
+        # A unique index cannot serve as the primary key if it has a nullable column or a functional key part.
+        # For a functional key part, the column name is NULL.
         nullable = {str(index) for index, column, null, _, _ in indexes if null == "YES" or column is None}
         primary = [(column, part, direction) for index, column, _, part, direction in indexes if index == "PRIMARY"]
         return TableInfo(

@@ -77,7 +77,7 @@ class SourceSettings:
 
     @classmethod
     def parse(cls, record: Mapping[str, Any]) -> SourceSettings:
-        """Parse the record from ``tiphys.json``, ignoring unknown variables.
+        """Parse the server settings that are recorded in ``tiphys.json``, ignoring unknown variables.
 
         Raises:
             ValueError: A value is not a single word, which makes it unsafe to write to an option file.

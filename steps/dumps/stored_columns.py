@@ -118,7 +118,7 @@ def _columns(sql: str) -> Iterator[tuple[re.Match[str], str]]:
 def differing_columns(
     connection: Any, schema: str, table: str, columns: Sequence[ZonedColumn], zone: str = UTC
 ) -> list[str]:
-    """Return the columns that contain a value which a session in `zone` would have computed differently.
+    """Return the generated columns whose stored values differ from those that a session in `zone` would compute.
 
     Args:
         connection: A connection whose time zone is UTC. The time zone is reset to UTC afterwards.
@@ -169,7 +169,9 @@ def read_time_zone(connection: Any, schema: str, table: str, definition: str) ->
 
 
 def find_time_zone(connection: Any, schema: str, table: str, columns: Sequence[ZonedColumn]) -> str | None:
-    """Return a time zone that reproduces the stored values of all `columns`, or None if none is found in time.
+    """Return a time zone that reproduces the stored values of all `columns`.
+
+    Return None if no candidate matches within `SEARCH_SECONDS`.
 
     Args:
         connection: A connection whose time zone is UTC. The time zone is reset to UTC afterwards.

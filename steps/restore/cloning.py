@@ -31,7 +31,7 @@ JOIN_SECONDS = 900.0
 RECHECK_SECONDS = 1.0
 """Interval between checks that the cluster still has one server.
 
-A new server takes longer than this to start and clone, so it is detected before its clone completes.
+Starting and cloning a new server takes longer than this interval, so a check notices it before the clone completes.
 """
 
 
@@ -67,8 +67,8 @@ class LoneServer:
     def is_alone(self) -> bool:
         """Return whether rows may still be loaded without binary logging.
 
-        That is the case if the binary log is not needed for recovery, and the cluster has had only one server at every
-        check so far.
+        Two conditions must hold. Point-in-time recovery must not need the binary log, and every check so far must have
+        found only one server in the cluster.
         """
         with self._lock:
             if self._alone and (now := time.monotonic()) >= self._checked + RECHECK_SECONDS:

@@ -68,9 +68,10 @@ def replay_around_conflicts(
     """
     copy = read_copy(connection, target.credentials.user)
     if script is None or copy.missing or copy.fold_case:
-        # If the load left objects missing, accept conflicts, because the run reports a failure at the end anyway.
+        # If the load could not create some objects, accept all conflicts.
+        # The missing objects make the run report a failure at the end anyway.
         script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
-    # Save the skipped GTIDs before the replay, so that a later run cannot apply them out of order.
+    # Record the GTIDs that this recovery skips, so that a later run cannot apply them out of order.
     state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
     state.save(connection)
     while True:
@@ -88,7 +89,8 @@ def replay_around_conflicts(
                     "tables, and lists those tables."
                 ) from error
             log("transaction-refused", gtid=error.gtid, error=error.number, reason=error.detail)
-            # First omit the table named in the error. If the same transaction fails again, omit all of its tables.
+            # After the first failure, omit only the table named in the error.
+            # If the same transaction fails again, omit every table that it changes.
             state.refused[error.gtid] = "" if error.gtid in state.refused else error.detail
             state.save(connection)
             script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing)

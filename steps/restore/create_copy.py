@@ -98,10 +98,10 @@ def create_copy(
 
 
 def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
-    """Create the copy and its root Secret, and return the InnoDBCluster as the API server stored it.
+    """Create an InnoDBCluster from the source's spec, along with its root Secret. Return the created resource.
 
     Raises:
-        Refused: The cluster could not start. Nothing was created.
+        Refused: The cluster would be unable to start. Nothing was created.
     """
     resource = checked_copy(kube, cluster, source, wanted, start_with)
     spec = resource["spec"]
@@ -123,7 +123,7 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
 
 
 def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
-    """Return the InnoDBCluster to create. Raise Refused if it could not start."""
+    """Return the InnoDBCluster to create. Raise Refused if that cluster would be unable to start."""
     resource = copy_of(source, cluster, replace(wanted, servers=start_with), my_cnf(wanted.mycnf))
     resource["metadata"]["annotations"] = {LIKE_ANNOTATION: source.name, SERVERS_ANNOTATION: str(wanted.servers)}
     if run := os.environ.get("TIPHYS_WORKFLOW"):

@@ -41,7 +41,7 @@ def plain_cluster(
         return Deployment(request)
     try:
         source = SourceSpec.parse(plan.cluster_spec, plan.place)
-    except BadParameters:  # Ignore a missing or damaged spec, because this restore does not use it.
+    except BadParameters:  # A missing or damaged spec is not an error, because only `like=backup` needs the spec.
         return Deployment(
             request,
             warning=f"{cluster} will not have the storage, resources, mycnf, TLS, placement or service account of the "
@@ -80,5 +80,5 @@ def resumed_copy(existing: Object, wanted: ClusterRequest) -> Deployment:
     """
     copy = earlier_copy(existing)
     applied = settings_of(my_cnf(wanted.mycnf)).items() <= settings_of(copy.spec.get("mycnf", "")).items()
-    # Pass `mycnf` on only if it differs from the cluster's settings, so that deploy-cluster refuses the change.
+    # If the requested `mycnf` differs from the cluster's settings, pass it to deploy-cluster, which refuses the change.
     return Deployment(replace(sized_like(copy, wanted), mycnf="" if applied else wanted.mycnf))

@@ -64,7 +64,7 @@ def read_events(connection: Any) -> list[tuple[Any, ...]]:
 
 
 def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
-    """Set the status of an event from `read_events` to ENABLE or DISABLE."""
+    """Set an event's status to ENABLE or DISABLE. `event` is a row returned by `read_events`."""
     schema, name, _, definer, character_set, collation = event
     # Keep the event's definer and character set, which ALTER EVENT would otherwise take from this session.
     user, _, host = definer.rpartition("@")

@@ -99,7 +99,7 @@ def plan_moves(
     """Return the objects that a restore would replace, with the SQL to remove and recreate each. Nothing is changed.
 
     Raises:
-        Refused: A table that is not replaced has a foreign key to a table that is, and `keep_children` is false.
+        Refused: A table that is kept has a foreign key to a replaced table, and `keep_children` is false.
     """
     moved = {(s, t) for s, t in there.tables if s in scope.schemas or (s, t) in scope.tables}
     whole = sorted(scope.schemas & there.schemas)
@@ -120,7 +120,8 @@ def plan_moves(
     moves += _triggers(connection, header, set(tables))
     moves += keys
     for schema, name in views:
-        # Skip the placeholder if the view is broken, which is common when restoring a dropped table.
+        # A broken view cannot get a placeholder, so ignore the error.
+        # Broken views are common here, because the table being restored has often been dropped.
         with suppress(StepError):
             placeholder = ddl_writer.view_placeholder(connection, header, schema, name)
             moves.append(Move("place-holder", schema, name, "", placeholder))
@@ -307,7 +308,7 @@ def _rename(tables: list[Move], old_schemas: dict[str, str], *, back: bool) -> s
 
 
 def nothing_displaced(connection: Any, aside: DisplacedTables) -> bool:
-    """Return whether there are tables to replace and none has been moved yet.
+    """Return whether the restore replaces tables but has not moved any of them out of the live schemas yet.
 
     In that case the live names still refer to the old tables, so a rollback must not drop them. The rollback only has
     to recreate objects such as triggers, which are dropped before the tables are moved.
@@ -318,7 +319,7 @@ def nothing_displaced(connection: Any, aside: DisplacedTables) -> bool:
 
 
 def reason_to_keep(target: Target, restore: Restore, plan: RestorePlan) -> str:
-    """Return why a rollback must not drop the restored tables, or "" if they contain only rows from the backup."""
+    """Return the reason why a rollback must keep the restored tables, or "" if all their rows are from the backup."""
     with target.session() as connection:
         loaded = restore_state.loaded_rows(connection, restore)
         known = {(table.meta.schema, table.meta.table): table for table in plan.tables}
@@ -348,7 +349,7 @@ def rollback(target: Target, restore: Restore) -> None:
         aside = read_displaced(connection, restore)
         old_schemas = aside.schemas
         tables = [m for m in aside.of("table") if _exists(connection, m._replace(schema=old_schemas[m.schema]))]
-        # Drop the restored tables only if an earlier attempt has not already moved the old tables back.
+        # If an earlier rollback attempt has already moved the old tables back, do not drop the live tables again.
         if tables or not aside.of("table"):
             for move in aside.of("schema"):
                 if move.schema in restore.scope.schemas:

@@ -49,7 +49,7 @@ class Extension:
 
 
 def installable(source: SourceSettings, target: SourceSettings) -> list[Extension]:
-    """Return the source's extensions that the target lacks, except the ignored ones."""
+    """Return the source's plugins and components that the target lacks, except those that match `_IGNORED`."""
     found = [
         Extension(name, plugin.library, plugin.kind in NAMED_KINDS)
         for name, plugin in source.plugins.items()
@@ -78,7 +78,10 @@ def _lacking_names(source: SourceSettings, target: SourceSettings) -> set[str]:
 
 
 def install(connection: Any, source: SourceSettings) -> None:
-    """Install the needed extensions. MySQL does not report which extension adds a privilege, so each one is tried."""
+    """Install the source's plugins and components that the restore needs.
+
+    MySQL does not report which extension provides a privilege, so the candidates are tried one at a time.
+    """
     target = read_settings(connection)
     for extension in wanted(source, target):
         lacking = _lacking_names(source, target)
@@ -117,7 +120,7 @@ def unmet_needs(plan: RestorePlan, members: Sequence[SourceSettings], *, all_pos
 
     Args:
         members: The settings of each member.
-        all_possible: Also require the extensions that the backup does not use, because a replayed statement might.
+        all_possible: Also require the source's other extensions, because a replayed statement might use them.
     """
     source, needs, fixes = plan.settings, set[str](), set[str]()
     for member in members:
@@ -128,7 +131,8 @@ def unmet_needs(plan: RestorePlan, members: Sequence[SourceSettings], *, all_pos
             if plugin.kind in NAMED_KINDS and name not in member.plugins
             if uses_plugin(plan, name) or (all_possible and any(extension.name == name for extension in candidates))
         }
-        # If no extension could provide a missing privilege, a newer MySQL version has removed it, so ignore it.
+        # Ignore a missing privilege if none of the source's extensions could provide it.
+        # A privilege that no extension provides must have been removed in a newer MySQL version.
         providers = [extension for extension in candidates if not extension.is_named]
         lacking = set(source.privileges) - set(member.privileges) if providers else ()
         privileges = {name for name in lacking if all_possible or grants_privilege(plan, name)}

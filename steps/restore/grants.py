@@ -120,7 +120,7 @@ def _has_wildcard(sql: str) -> bool:
 
 
 def _is_restored(sql: str, tables: set[tuple[str, str]]) -> bool:
-    """Return whether a grant is on one of the restored tables. Failures of such grants are reported."""
+    """Return whether a grant applies to a restored table, in which case a failed GRANT must be reported."""
     return object_of_grant(sql) in tables
 
 

@@ -23,7 +23,7 @@ MAX_TRANSACTIONS = 50_000
 """Maximum number of GTIDs to mark as executed. It is limited because each GTID costs one group-wide commit."""
 
 BATCH_SIZE = 500
-"""Transactions sent per packet, to avoid a round trip for each."""
+"""Number of empty transactions to send in one packet, which avoids a round trip per transaction."""
 
 CONNECTIONS = 16
 """Number of connections that commit in parallel, so that their waits for the members' disks overlap."""

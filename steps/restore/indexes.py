@@ -89,7 +89,7 @@ def split_definition(sql: str, referenced: Collection[str] = ()) -> SplitDefinit
 
 
 class DeferredIndexes:
-    """Decides which indexes of a restore plan are added after the rows are loaded."""
+    """Decides which indexes to defer, that is, to add only after a table's rows are loaded."""
 
     def __init__(self, plan: RestorePlan, *, smallest: int = MIN_BYTES) -> None:
         self._referenced: dict[tuple[str, str], set[str]] = {}

@@ -35,7 +35,7 @@ like = option(
 
 
 def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
-    """Return the spec that `like` names.
+    """Return the InnoDBCluster spec to copy, from the cluster named by `like` or from the backup if `like=backup`.
 
     Raises:
         BadParameters: The cluster does not exist, or the backup has no valid spec.
@@ -67,7 +67,10 @@ def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
 
 
 def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:
-    """Return `request` with the source's server count, Router count and volume size in place of default values."""
+    """Return `request` with the server count, Router count and volume size of the source cluster.
+
+    A value in `request` that differs from its default is kept.
+    """
     default = DEFAULT_REQUEST
     return replace(
         request,
@@ -78,7 +81,9 @@ def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:
 
 
 def earlier_copy(existing: Object) -> SourceSpec:
-    """Return the spec of a cluster that an interrupted restore created, with its final number of servers.
+    """Return the spec of a cluster that an interrupted restore created.
+
+    The spec's `instances` is raised to the number of servers that the cluster should have after the restore.
 
     Raises:
         Refused: The cluster was not created with `like`.
@@ -93,6 +98,6 @@ def earlier_copy(existing: Object) -> SourceSpec:
 
 
 def planned_servers(cluster: Object) -> int:
-    """Return the final number of servers of a cluster that was created with `like`, and otherwise 0."""
+    """Return the number of servers that a cluster will have after its restore, or 0 if `like` did not create it."""
     text = str(lookup(cluster, "metadata", "annotations", SERVERS_ANNOTATION))
     return int(text) if text in set("123456789") else 0

@@ -269,7 +269,7 @@ def _refuse_other_schemas(existing: ExistingObjects) -> None:
 
 
 def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreOptions, keep_children: bool) -> Restore:
-    """Return the state of a matching restore that can be resumed, or record a new restore."""
+    """Return the state of a resumable restore of the same dump and objects, or else record a new restore."""
     existing = read_existing_objects(connection)
     restores = restore_state.read_restores(connection)
     own = [item for item in restores if options.workflow and item.workflow == options.workflow]
@@ -293,7 +293,7 @@ def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreO
     restore_id = uuid.uuid4().hex
     accounts = load_objects.missing_accounts(connection, plan)
     if accounts and (unrelated := sorted(others - {schema.name for schema in plan.schemas})):
-        # Do not restore accounts, because their old passwords could give access to this cluster's other schemas.
+        # Skip the backup's accounts, or their old passwords could give access to unrelated schemas in this cluster.
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
         accounts = []
     return restore_state.begin_restore(
@@ -314,8 +314,9 @@ def _run_or_roll_back(
 ) -> None:
     """Load the dump directly into the live schemas.
 
-    Earlier releases moved replaced tables aside before the load. If such a restore is resumed and fails permanently,
-    the old tables are moved back, provided that no rows written by clients are lost.
+    Earlier releases of Tiphys moved the replaced tables to another schema before the load. If a restore that they
+    started is resumed here and fails permanently, the old tables are moved back. This rollback is skipped if it would
+    lose rows that clients have written.
 
     Raises:
         StepError: The restore failed. The message also says what happened to the old tables.

@@ -47,7 +47,7 @@ def load_statement(table: layout.Table, counted: Collection[str] = (), times: Co
     """Return the LOAD DATA statement for a table's chunks.
 
     Args:
-        counted: ENUM columns in which to count empty strings. The count is kept in the variable `EMPTY_ENUMS`.
+        counted: ENUM columns in which to count empty strings. The user variable `EMPTY_ENUMS` holds the count.
         times: TIMESTAMP columns to mark as UTC. Needed if the session's time zone is not UTC.
     """
     if table.dialect != (known := layout.Table("", "", []).dialect):
@@ -67,7 +67,8 @@ def load_statement(table: layout.Table, counted: Collection[str] = (), times: Co
             sources[name] = f"IF({variable} = '' AND ({EMPTY_ENUMS} := {EMPTY_ENUMS} + 1), {variable}, {variable})"
         if name in times:
             variable = variables[name] = f"@v{number}"
-            # Append an offset so that the session's time zone has no effect. Zero dates do not allow an offset.
+            # Append the UTC offset to the value, so that the session's time zone has no effect.
+            # Zero dates are left unchanged, because they cannot have an offset.
             sources[name] = f"IF({variable} LIKE '0000%', {variable}, CONCAT({variable}, '{UTC}'))"
     columns = ", ".join(variables.get(name) or quoted(name) for name in table.columns)
     decoded = ", ".join(f"{quoted(name)} = {source}" for name, source in sources.items())

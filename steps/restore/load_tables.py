@@ -66,7 +66,7 @@ def load_tables(
 
 
 def refuse_incomplete(connection: Any, state: Restore) -> None:
-    """Raise StepError if the server rejected an object that is not in `NOT_VITAL`, so that nothing is replaced."""
+    """Raise StepError before the swap if the server rejected any object whose kind is not in `NOT_VITAL`."""
     if lost := [item for item in read_missing(connection, state.id) if item.kind not in NOT_VITAL]:
         details = "; ".join(f"{item}: {without_row_values(item.reason)}" for item in lost[:20])
         raise StepError(
@@ -79,7 +79,7 @@ def refuse_incomplete(connection: Any, state: Restore) -> None:
 def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:
     """Count each table's rows, and raise StepError unless the count matches both the load and the backup."""
     loaded_counts = {table.name: sum(loaded[chunk.file] for chunk in table.chunks) for table in tables}
-    # Give each connection several tables, largest first, because connecting takes longer than counting a small table.
+    # Count several tables per connection, because connecting takes longer than counting a small table.
     largest = sorted(tables, key=lambda table: loaded_counts[table.name], reverse=True)
 
     def count(part: Sequence[TablePlan]) -> list[str]:

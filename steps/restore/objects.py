@@ -27,7 +27,7 @@ the default, strict mode, is assumed.
 
 _NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
 _SYSTEM_ACCOUNTS = ("mysql.", "mysql_innodb_cluster_", "mysql_router")
-"""Prefixes of the internal accounts of MySQL, the operator and Router. They are useless in another cluster."""
+"""Name prefixes of the internal accounts of MySQL, the operator and Router, which are not restored."""
 
 
 def create_tables(
@@ -85,7 +85,7 @@ def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) 
 
 
 def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
-    """Create the plan's views. Each view is dropped first and briefly replaced by a placeholder."""
+    """Create the plan's views. Each existing view is replaced by a placeholder until its real definition is created."""
 
     def create(schema: str, view: ViewPlan, sql: str, recorder: MissingObjects | None) -> None:
         query(connection, f"USE {quoted(schema)}")
@@ -103,7 +103,7 @@ def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) ->
             create(schema, view, view.ddl, None)
         except StepError:
             refused.append((schema, view))
-    # Retry the rejected views now that the views they use exist.
+    # Retry the rejected views, now that their underlying views are no longer placeholders.
     # Some views cannot be created on top of a placeholder, which is not updatable and has only integer columns.
     for schema, view in reversed(refused):
         create(schema, view, view.ddl, missing)
@@ -121,7 +121,8 @@ def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]
     found: dict[tuple[str, str], None] = {}
 
     def visit(key: tuple[str, str], path: frozenset[tuple[str, str]]) -> None:
-        # Visit dependent views first. Dependencies are guessed from names and may form a cycle, which `path` detects.
+        # Visit the views that depend on this view first.
+        # Dependencies are guessed from names and may appear to form a cycle, so skip views that are already in `path`.
         for other, view in views.items():
             named = quoted(key[1]) in view.ddl and (other[0] == key[0] or quoted(key[0]) in view.ddl)
             if named and other not in found and other not in path:
@@ -248,4 +249,4 @@ def _execute(connection: Any, statement: Statement) -> None:
 
 
 _KINDS = {"user": "account"}
-"""Maps object kinds in a dump's comments to the kinds used for missing objects."""
+"""Translates an object kind in a dump's ``-- begin`` comments to the corresponding `MissingObject.kind`."""

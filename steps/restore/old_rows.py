@@ -19,7 +19,10 @@ In such a row, the column `name` contains a summary, and the column `back` conta
 
 
 def compare_old_tables(connection: Any, aside: DisplacedTables) -> list[Move]:
-    """Compare each old table with the live table, and log and return a result if any old rows are missing or differ."""
+    """Compare each replaced table with its restored version.
+
+    Log and return one result for each table in which some of the old rows are now missing or different.
+    """
     old_schemas, tables = aside.schemas, aside.of("table")
     bar = Progress("old tables", len(tables), "tables")
     results = []

@@ -34,7 +34,7 @@ _OPEN = (
 def outlast_snapshots(target: Target, tables: Sequence[TablePlan], load_seconds: float) -> None:
     """Wait until the transactions that could see the staged tables in a half-loaded state have ended.
 
-    If they do not end in time, rebuild the tables, which makes them unreadable from those snapshots.
+    If the wait times out, rebuild the tables, so that those transactions get an error instead of partial data.
     """
     filled = [table for table in tables if table.data_bytes]
     if not filled:

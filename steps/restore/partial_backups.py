@@ -23,7 +23,9 @@ def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
         and candidate.gtid_executed
         and gtids_of(candidate) == gtids_of(newest)
     ]
-    if same:  # Ignore backups from before a fork in the GTID history. Their GTIDs may mean other transactions.
+    # Ignore backups taken before the cluster's GTID history forked.
+    # The same GTID may identify different transactions before and after a fork.
+    if same:
         forks = [candidate.history.ended_by for candidate in archives_of(bucket, newest.namespace, newest.cluster)]
         same = [
             candidate

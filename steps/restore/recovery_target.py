@@ -28,7 +28,7 @@ from steps.s3.bucket import Bucket
 MOMENT = Text("a time such as 2026-12-18T10:00:00+09:00, or latest", "A-Za-z0-9:.,+/_=@() -", 100)
 GTIDS = Text("a GTID such as UUID:42", "A-Za-z0-9_:, -", 4000, form="gtids")
 ARCHIVER_SECONDS = 20.0
-"""How long to wait for the binlog archive to catch up with a very recent recovery target."""
+"""How long to wait for the binlog archive to catch up if the recovery target has not been archived yet."""
 
 
 def recovery_options(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -109,7 +109,7 @@ def find_plan(
     named = [item for item in catalog.backups if item.name == backup]
     if not (backups := catalog.latest(cluster, namespace, physical=True) if backup == "latest" else named):
         if not is_foreign(backup):
-            # This call raises an error that lists the existing backups.
+            # Call `find_backup` only for its error, which lists the existing backups.
             find_backup(bucket, backup, cluster, namespace)
         raise BadParameters(
             f"{backup} is not a Tiphys backup, so it has no binlog archive. Use backup=latest or the name of a "
@@ -119,7 +119,8 @@ def find_plan(
     created = parse_time(source["metadata"]["creationTimestamp"]) if source else None
     ignored = None
     if created and into == cluster and (earlier := [item for item in backups if item.begin < created]):
-        # The target was recreated under the source's name. Use only the backups and binlogs of the earlier cluster.
+        # The target cluster was deleted and recreated under the same name.
+        # Use only the backups and binlogs from before the cluster was recreated.
         backups, ignored, created = earlier, created, None
     for _ in poll(ARCHIVER_SECONDS, interval=1):
         archives = [item for item in archives_of(bucket, namespace, cluster) if not item.history.is_of_cluster(ignored)]

@@ -65,7 +65,7 @@ def replace_tables(
 
     Args:
         connection: The session that holds the restore's named lock and writes its state.
-        plan: The dump's contents, with their live names.
+        plan: The objects to restore, under their live names rather than their staging names.
         state: A restore in one of REPLACE_PHASES.
         parallel: Number of connections that load rows.
         accept: Replace the old objects even if the server rejects some new ones.
@@ -171,7 +171,7 @@ def _compare(connection: Any, target: Target, plan: RestorePlan, state: Restore)
 def discard(connection: Any, target: Target, state: Restore) -> None:
     """Remove the staged tables and temporary objects of a restore that never reached the swap.
 
-    The backup is not needed for this.
+    This works without access to the backup.
 
     Raises:
         Temporary: The swap has already happened, so the restore must be finished instead.

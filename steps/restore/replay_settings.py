@@ -32,7 +32,10 @@ _STRICT_MODE_ERRORS = (1031, 1118, 1478)
 
 
 def source_values(connection: Any, plan: RestorePlan) -> dict[str, str]:
-    """Return the source's settings that affect statement results and that differ from this server's settings."""
+    """Return the source server's values for the settings that affect statement results.
+
+    Settings that already have the same value on this server are omitted.
+    """
     return differences(plan.settings.variables, read_settings(connection).variables, RESULTS)
 
 
@@ -107,5 +110,5 @@ def _disable_if_unused(target: Target) -> None:
 
 
 def _error_number(error: StepError) -> int:
-    """Return the number of the applier's error that stopped a replay, or 0."""
+    """Return the MySQL error number if the replication applier rejected a transaction, and 0 for any other error."""
     return error.number if isinstance(error, TransactionRefused) else 0

@@ -32,7 +32,10 @@ The value is well below the group's transaction size limit, because binlog event
 """
 
 MIN_TRANSACTION_BYTES = 64 * 1024
-"""Minimum transaction size for retries. If a transaction this small is rejected, its size is not the cause."""
+"""Minimum transaction size for retries.
+
+If the group rejects a transaction this small, a smaller one would not help.
+"""
 
 SQL_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
 """SQL mode that accepts any stored value, including zero or invalid dates and 0 in AUTO_INCREMENT columns."""
@@ -79,7 +82,7 @@ class Target:
                 f"SET SESSION foreign_key_checks=0, time_zone='+00:00', sql_mode='{SQL_MODE}',"
                 " innodb_lock_wait_timeout=120, sql_require_primary_key=0, sql_generate_invisible_primary_key=0,"
                 " net_read_timeout=900, net_write_timeout=900,"
-                # Override the server's global limits for clients, which could hide existing objects from queries.
+                # Override server-wide limits such as `sql_select_limit`, which could hide objects from our queries.
                 f" {NO_CLIENT_LIMITS}, explicit_defaults_for_timestamp=ON, sql_quote_show_create=ON,"
                 # Turn strict mode off to accept tables that were created by older releases or with other settings.
                 f" innodb_strict_mode=OFF, lc_messages='en_US', max_error_count={_MAX_WARNINGS}",
@@ -115,7 +118,7 @@ def load_rows(
     """
     with target.session() as connection:
         plan = with_known_time_zones(connection, plan, missing)
-    # Chunks refer to tables by their names in the backup, so use those names here instead of the staging names.
+    # Key the tables by their names in the backup, not by their staging names, because chunks use the backup's names.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
     statements = {name: load_statements_for(table) for name, table in filled.items()}
     zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
@@ -207,13 +210,14 @@ def load_chunk(
         restore: The restore whose progress is saved with each transaction.
         limit: Bytes of rows per transaction. It is reduced if the group rejects a transaction as too large.
         advance: Called with the number of bytes after each commit.
-        is_alone: The function that `unlogged_load` yields.
+        is_alone: Returns whether rows may be loaded without binary logging (see `unlogged_load`).
 
     Raises:
         DamagedChunk: The chunk does not match the dump's metadata. No further rows of it are committed.
         StepError: The server could not store the rows unchanged.
     """
-    # If the table has expressions, first try without ALLOW_INVALID_DATES, which can change their results.
+    # ALLOW_INVALID_DATES can change the results of expressions such as generated columns.
+    # If the table has any expressions, try loading without that mode first.
     mode = "NO_AUTO_VALUE_ON_ZERO" if statement.computed else SQL_MODE
     while True:
         logged = not is_alone()
@@ -320,7 +324,8 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
                 raise _TooLarge
             # Each empty ENUM value causes one warning, so require exactly as many warnings as empty values.
             # Comparing counts also detects unrelated warnings that a truncated SHOW WARNINGS does not list.
-            # Do not count notes and deprecation warnings. They come first, so SHOW WARNINGS lists them all.
+            # Exclude notes and deprecation warnings from the count.
+            # Notes and deprecation warnings precede all others, so even a truncated SHOW WARNINGS lists them.
             others = len(warnings) - len(truncated)
             if counted and warning_count - others == int(query(connection, f"SELECT {EMPTY_ENUMS}")[0][0]):
                 return rows

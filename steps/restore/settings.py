@@ -39,8 +39,8 @@ _STRICT_SECONDARIES = (
 def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, accept_missing: bool = False) -> None:
     """Check that the cluster is compatible with the backup's server settings, and apply them to an empty cluster.
 
-    An empty cluster gets the backup's value for every setting that is not in its own `mycnf`. A cluster that has data
-    keeps its settings, and the differences are logged.
+    An empty cluster gets the backup's value for every setting that the cluster's `mycnf` does not set. A cluster that
+    has data keeps its settings, and the differences are logged.
 
     Args:
         replay: Whether the binlog archive will be replayed after the load.
@@ -63,7 +63,8 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
         if is_empty and not target.others and not reasons:
             extensions.install(connection, source)
         if source.plugins and not accept_missing:
-            # A restore into a non-empty cluster may skip the accounts, so do not require their plugins and privileges.
+            # A restore into a non-empty cluster may skip the backup's accounts.
+            # Therefore, require the plugins and privileges of the backup's accounts only if the cluster is empty.
             needed = plan if is_empty else replace(plan, users="")
             reasons += extensions.unmet_needs(
                 needed, on_members(target, read_settings), all_possible=replay and bool(target.others)

@@ -32,7 +32,8 @@ def differences(source: Mapping[str, str], target: Mapping[str, str], names: Ite
     def is_needed(name: str) -> bool:
         if same_value(source[name], target[name]):
             return False
-        # Keep the source's page size if the target's is smaller (rows may not fit) or over 16 KiB (no compression).
+        # Require the source's page size if the target's pages are smaller, because rows may not fit in them.
+        # Also require it if the target's pages exceed 16 KiB, because such pages do not support compression.
         if name == "innodb_page_size":
             return int(source[name]) > _bytes(target[name]) or _bytes(target[name]) > int(DEFAULTS[name])
         if name in ("max_allowed_packet", TRANSACTION_LIMIT):
@@ -53,7 +54,7 @@ def with_variables(plan: RestorePlan, changed: Mapping[str, str]) -> RestorePlan
 
 
 def as_parameter(settings: Mapping[str, str]) -> str:
-    """Format settings for the parameters `mycnf` and `settings`."""
+    """Format server settings as ``name=value;name=value``, the syntax of the `mycnf` and `settings` parameters."""
     return ";".join(f"{name}={value}" for name, value in settings.items())
 
 
@@ -61,7 +62,8 @@ def startup_conflicts(plan: RestorePlan, target: Mapping[str, str], *, replay: b
     """Return a refusal reason for each conflict between the backup and the target's startup-only settings."""
     source, reasons = plan.settings.variables, []
     initial = differences(source, target, INITIAL)
-    # Allow most differences in a partial restore, so that users can move data to a server with other settings.
+    # If only some schemas or tables are restored, tolerate most differences in initialization-time settings.
+    # This lets users move data to a server that is configured differently.
     if not plan.whole:
         folds = target.get("lower_case_table_names") == "1" and any(t.name != t.name.lower() for t in plan.tables)
         initial = {name: value for name, value in initial.items() if name == "lower_case_table_names" and folds}
@@ -87,7 +89,8 @@ def may_need_lenient_mode(plan: RestorePlan, *, replay: bool) -> bool:
     is any table that a replay creates.
     """
     source = plan.settings.variables
-    # Compute how many columns always fit in a row. A row can use half a page, and each column needs under 800 bytes.
+    # Compute how many columns always fit in a row.
+    # A row can use half an InnoDB page, and each column needs less than 800 bytes of it.
     safe_columns = min(int(source.get("innodb_page_size", 16384)), 16384) // 2 // 800 - 1
     return source.get("innodb_strict_mode") == "OFF" and (
         replay or any(_STORAGE_OPTION.search(t.ddl) or len(_COLUMN.findall(t.ddl)) > safe_columns for t in plan.tables)
@@ -109,7 +112,7 @@ def settings_to_deploy(plan: RestorePlan, given: str, existing: Object | None, *
 
 
 def new_cluster_settings(plan: RestorePlan, given: str, *, replay: bool, copied: str = "") -> str:
-    """Return the `mycnf` parameter for a new cluster, by adding the source's settings to the `given` ones.
+    """Return the `mycnf` parameter for a new cluster, which combines `given` with the source server's settings.
 
     `partial_revokes` is omitted, because the restore enables it after the operator has created its accounts.
 

@@ -23,7 +23,10 @@ IDLE_SECONDS = 20
 """Idle timeout of the locking session. It makes the server release the table locks if the step's node fails."""
 
 _SESSION_LOCK = f"{LOCK}.swap"
-"""A user-level lock that each session holds, so that a new run waits for the last statement of a killed run."""
+"""Name of the user-level lock that each `with_short_locks` session holds.
+
+The lock makes a new run wait until the last statement of a killed run has finished.
+"""
 
 _LOCK_ERRORS = (1205, 1213)
 
@@ -31,7 +34,7 @@ Result = TypeVar("Result")
 
 
 class TryAgain(Exception):
-    """Raised by the work function to make `with_short_locks` retry it in a new session."""
+    """Raised by the `work` callback of `with_short_locks` to request a retry in a new session."""
 
 
 def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[Any], Result]) -> Result:
@@ -70,7 +73,7 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[A
 
 def lock_tables(connection: Any, tables: Collection[Name]) -> None:
     """Take write locks on the given tables. MySQL also locks the tables that their triggers use."""
-    # Turn the binary log off, or locking MyISAM and InnoDB tables together would violate GTID consistency (error 1785).
+    # With binary logging on, locking MyISAM and InnoDB tables together violates GTID consistency (error 1785).
     # Turning the binary log off here does not affect replication, because LOCK TABLES is never logged.
     query(connection, "SET sql_log_bin = 0")
     query(connection, f"LOCK TABLES {', '.join(f'{qualified(table)} WRITE' for table in tables)}")

@@ -60,7 +60,7 @@ class TemporaryNames:
         return f"{self.prefix}{kind}_{hashlib.sha256(name.encode()).hexdigest()[:12]}"
 
     def staged(self, table: Name) -> Name:
-        """Return the name of a new table in its staging schema."""
+        """Return the schema and name of the staged table that will replace the live table `table`."""
         return self.schemas[table[0]], table[1]
 
     def incoming(self, table: Name) -> Name:
@@ -68,7 +68,10 @@ class TemporaryNames:
         return table[0], self.of("new", table[1])
 
     def outgoing(self, table: Name) -> Name:
-        """Return the temporary name that the swap gives to a replaced view or to an old table that has triggers."""
+        """Return the temporary name that a replaced object has during the swap.
+
+        Only views and tables with triggers need one.
+        """
         return table[0], self.of("old", table[1])
 
 
@@ -135,7 +138,7 @@ def staged_plan(plan: RestorePlan, names: TemporaryNames) -> RestorePlan:
 
 
 def relocated_plan(plan: RestorePlan, staging_schemas: Mapping[str, str]) -> RestorePlan:
-    """Do the same as `staged_plan`, but take the new name of each schema from `staging_schemas`."""
+    """Return a plan like that of `staged_plan`, with each schema renamed according to `staging_schemas`."""
     loaded = {live_name(table) for table in plan.tables}
     whole = {schema.name: staging_schemas[schema.name] for schema in plan.schemas if not schema.partial}
     views = {(s.name, view.name.removeprefix(f"{s.name}.")) for s in plan.schemas for view in s.views}

@@ -25,7 +25,7 @@ from steps.restore.temporary_settings import describe_undo, put_back
 
 ANNOTATION = "tiphys.dev/recovery-channel-removed"
 PENDING = "pending"
-"""Value of the pod annotation while the replication channel is being removed.
+"""Value of the pod annotation while a recovery's replication channel is being removed from the pod's server.
 
 If the step is killed during the removal, the next run finds this value and knows that it must still notify the
 operator.
@@ -35,7 +35,10 @@ RESTART_SECONDS = 300.0
 
 
 def release_servers(kube: Kube, topology: Topology, credentials: Credentials) -> None:
-    """Remove the recovery's channel from reachable servers that are not in a group, and notify the operator."""
+    """Remove the recovery's replication channel from each reachable server that is outside the group.
+
+    The operator is then notified, so that it tries again to rejoin the server.
+    """
     outside = {pod for pod, view in topology.views.items() if not view.group}
     for pod in kube.servers(topology.cluster) if outside else ():
         if name_of(pod) in outside:

@@ -59,7 +59,7 @@ class Swap:
         self._pending, self._swapped = restore_state.swap_markers(restore)
 
     def check_names(self, connection: Any) -> None:
-        """Raise Refused if a table that is not replaced uses the name of a restored trigger or constraint."""
+        """Raise Refused if the name of a restored trigger or constraint is already in use on a table that is kept."""
         wanted = self._constraints | {Attached(item.table, TRIGGER, item.name) for item in self._triggers}
         identities = {item.identity for item in wanted}
         taken = sorted(
@@ -114,7 +114,7 @@ class Swap:
         return (table[0] in scope.schemas or table in scope.tables) and not self._is_temporary(table)
 
     def _location(self, table: Name, catalog: Catalog) -> Name:
-        """Return the current name of a new table that has not been swapped in yet."""
+        """Return the current schema and name of a staged table that has not replaced its live table yet."""
         for name in (self._names.incoming(table), self._names.staged(table)):
             if name in catalog.tables:
                 return name
@@ -153,7 +153,8 @@ class Swap:
         parents |= {item.parent for item in catalog.references if item.child in own}
         children = {item.child for item in catalog.references if item.parent in own or item.parent in self._new}
         children |= set(map(swap_children.child_of, self._child_keys())) & catalog.tables
-        # Omit parent tables outside the catalog, since they may not exist. MySQL implicitly locks any that do.
+        # Lock only the parent tables that the catalog lists, because parents in other schemas may not exist.
+        # MySQL implicitly locks any other parent table that does exist.
         return sorted(own | children | parents & catalog.tables | self._new & catalog.views)
 
     def _prepare(self, connection: Any, catalog: Catalog) -> None:
@@ -161,12 +162,14 @@ class Swap:
             location = self._location(table, catalog)
             if table in catalog.tables:
                 swap_constraints.carry_over_counter(connection, table, location)
-            # Defer foreign keys to tables that the swap moves out, or the keys would point to the moved tables.
+            # If a foreign key's parent table is being replaced too, add the key only after the swap.
+            # Otherwise RENAME TABLE would leave the key pointing to the old parent.
             keys = [key for key in self._outward[table] if not self._is_old(key.parent)]
             if location == self._names.staged(table):
                 self._add_missing_keys(connection, location, keys, catalog)
         # Replace each CHECK constraint of an old table with triggers if its name collides with a new constraint.
-        # Then check again, because a table with triggers leaves the schema later, which can cause more collisions.
+        # An old table with triggers stays in the live schema until after the swap.
+        # Adding triggers can therefore cause new name collisions, so repeat until no CHECK constraint collides.
         while checks := sorted(old for old, _ in self._collisions(catalog) if old.kind == CHECK):
             for check in checks:
                 move = swap_constraints.check_move(connection, check)
@@ -239,7 +242,8 @@ class Swap:
         catalog = self._read(connection)
         swap_children.add_missing(connection, self._child_keys(), catalog)
         for trigger in swap_triggers.waiting_triggers(self._triggers, self._names, catalog.attached):
-            # Defer triggers that need a different database collation, as ALTER DATABASE fails under LOCK TABLES.
+            # A trigger with a different database collation needs ALTER DATABASE, which fails under LOCK TABLES.
+            # Leave those triggers to be created after the swap has released its table locks.
             if has_collation(connection, trigger.table[0], trigger.database):
                 swap_triggers.hand_over(connection, trigger, self._names, catalog.attached)
         for table, keys in _by_table(

@@ -13,7 +13,10 @@ TRIGGER, FOREIGN_KEY, CHECK = "trigger", "foreign key", "check"
 
 
 class Attached(NamedTuple):
-    """A trigger or constraint of a table. Its name is unique per schema and kind, ignoring case."""
+    """A trigger or constraint of a table.
+
+    Its name must be unique among the schema's objects of the same kind. Names are compared case-insensitively.
+    """
 
     table: Name
     kind: str
@@ -21,7 +24,7 @@ class Attached(NamedTuple):
 
     @property
     def identity(self) -> tuple[str, str, str]:
-        """A comparison key. Two objects have the same key if their names would collide."""
+        """A key that is equal for two triggers or constraints if their names would collide."""
         return self.table[0], self.kind, self.name.lower()
 
     @property
@@ -41,7 +44,10 @@ class Reference(NamedTuple):
 
 @dataclass(frozen=True)
 class Catalog:
-    """The objects in a set of schemas. `references` includes foreign keys from other schemas to their tables."""
+    """The tables, views, triggers and constraints in a set of schemas.
+
+    `references` also includes the foreign keys that point into these schemas from other schemas.
+    """
 
     schemas: frozenset[str]
     tables: frozenset[Name]

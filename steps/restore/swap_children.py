@@ -66,7 +66,7 @@ def read_child_keys(connection: Any, parents: Collection[Name]) -> list[ChildKey
 
 
 def add_missing(connection: Any, moves: Iterable[Move], catalog: Catalog) -> None:
-    """Recreate each recorded foreign key that is missing from its table. The tables must be locked."""
+    """Recreate the foreign keys saved in `moves` that are missing from their tables. The tables must be locked."""
     present = {(item.child, item.name.lower()) for item in catalog.references}
     for move in moves:
         child, name = child_of(move), json.loads(move.name)[1]

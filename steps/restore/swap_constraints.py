@@ -30,7 +30,7 @@ _BITS = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigint": 64}
 
 
 def planned_constraints(plan: RestorePlan) -> tuple[set[Attached], dict[Name, list[ForeignKey]]]:
-    """Return the constraints of all planned tables, and a map from each table to its foreign keys to other tables.
+    """Return the constraints of all tables in the plan, and a map from each table to its outgoing foreign keys.
 
     The map contains only foreign keys whose parent table is outside the plan.
     """

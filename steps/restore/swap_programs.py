@@ -120,7 +120,8 @@ def _replace_views(connection: Any, plan: RestorePlan, missing: MissingObjects) 
     refused = [(schema, view) for schema, view in reversed(views) if not created(schema, view)]
     again = {view for schema, view in reversed(refused) if not created(schema, view)}
     # Also recreate the views that the rejected views are based on.
-    # MySQL rejects a view that selects from a view whose definer does not exist, but accepts a placeholder instead.
+    # MySQL rejects a new view if it selects from a view whose definer does not exist.
+    # `create_views` avoids this error by temporarily replacing the underlying view with a placeholder.
     for schema, view in views:
         if any(quoted(view.name.removeprefix(f"{schema}.")) in other.ddl for other in again):
             again.add(view)

@@ -56,7 +56,7 @@ class Trigger:
 
     @property
     def label(self) -> str:
-        """The trigger's name in the list of missing objects."""
+        """The trigger's qualified name, as it is reported if the trigger cannot be restored."""
         return qualified((self.table[0], self.name))
 
     def stand_in(self, names: TemporaryNames) -> str:
@@ -136,7 +136,7 @@ def create_stand_in(connection: Any, trigger: Trigger, table: Name, names: Tempo
     except mysql.connector.Error as error:
         if error.errno != _PARSE_ERROR:
             raise
-        # Retry without the added semicolon, because the body may already end with one.
+        # The trigger body may already end with a semicolon, so retry without appending one.
         _create(connection, trigger, table, name, start + end)
 
 
@@ -152,7 +152,7 @@ def hand_over(connection: Any, trigger: Trigger, names: TemporaryNames, attached
 
 
 def waiting_triggers(triggers: list[Trigger], names: TemporaryNames, attached: Collection[Attached]) -> list[Trigger]:
-    """Return the triggers whose temporary copies are still on the live tables."""
+    """Return the triggers that still have a stand-in (a temporary copy) on their live table."""
     return [trigger for trigger in triggers if Attached(trigger.table, TRIGGER, trigger.stand_in(names)) in attached]
 
 

@@ -25,7 +25,10 @@ APPLY_SECONDS = 600
 
 
 def remember(connection: Any, state: RecoveryState, names: Iterable[str]) -> None:
-    """Save the current values of variables in `state`. Skip those that are already saved or cannot be changed."""
+    """Save the server's current values of the variables `names` in `state`, so that they can be restored later.
+
+    A variable is skipped if it is already saved, or if the server lacks it or reports it as DISABLED.
+    """
     current = dict(query(connection, "SHOW GLOBAL VARIABLES"))
     persisted = dict(query(connection, "SELECT variable_name, 1 FROM performance_schema.persisted_variables"))
     for name in names:
@@ -46,7 +49,7 @@ def typed(value: str | int) -> str | int:
 
 
 def persist(target: Target, settings: Mapping[str, str | int]) -> None:
-    """Run SET PERSIST for `settings` on all members, and remove any leftover recovery channel.
+    """Run SET PERSIST for `settings` on all members, and remove any replication channel left by a recovery.
 
     All members are changed, because any of them may become the primary.
     """

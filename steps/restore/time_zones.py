@@ -13,7 +13,7 @@ from steps.restore.missing import MissingObjects
 
 
 def with_known_time_zones(connection: Any, plan: RestorePlan, missing: MissingObjects) -> RestorePlan:
-    """Return a copy of the plan that loads a table in UTC if the server does not know the table's time zone."""
+    """Return a copy of the plan in which UTC replaces each table time zone that the server does not know."""
     named = {table.meta.time_zone for table in plan.tables} - {""}
     known = {zone for zone in named if query(connection, "SELECT CONVERT_TZ('2026-01-01', '+00:00', %s)", [zone])[0][0]}
 

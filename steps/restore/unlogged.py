@@ -62,7 +62,8 @@ def unlogged_load(connection: Any, is_alone: IsAlone) -> Iterator[IsAlone]:
 
 
 def _prepare(connection: Any) -> bool:
-    # Log a transaction before purging, so that a server that was cloned earlier misses it and must clone again.
+    # Write one transaction to the binary log before purging it.
+    # A server that was cloned earlier cannot fetch the purged transaction, so it has to clone again.
     # CREATE TABLE IF NOT EXISTS is written to the binary log even if the table exists.
     query(connection, f"CREATE TABLE IF NOT EXISTS {SCHEMA}.{MARKERS} (id BIGINT AUTO_INCREMENT PRIMARY KEY)")
     return purge_binary_logs(connection)

@@ -133,7 +133,7 @@ class _Walker:
             high = tuple(parse_value(column, as_text(value)) for column, value in zip(self._key, found[0], strict=True))
             if high != low:
                 return high
-            rows *= 2  # Both bounds have the same leading key values, so look further ahead.
+            rows *= 2  # The upper bound equals the lower bound, so look further ahead for a different key.
         return ()
 
     def add(self, checksum: Checksum) -> None:
@@ -143,7 +143,8 @@ class _Walker:
             fitting = int(self._range_bytes * checksum.rows / checksum.size)
             self._rows = max(1, min(fitting, 16 * checksum.rows, MAX_ROWS))
         else:
-            self._rows *= 2  # The bounds were equal under the key's collation, so widen the next range.
+            # The range was empty because its bounds are equal under the key's collation, so widen the next one.
+            self._rows *= 2
 
 
 def checksum_snapshot(
@@ -170,7 +171,8 @@ def checksum_snapshot(
         for walker in walkers:
             while not stopped.is_set():
                 checksum = _try(walker.found, read_range, connection, walker)
-                # Release the metadata lock. This statement also fails if the snapshot's transaction has ended.
+                # Rolling back to the savepoint releases the table's metadata lock.
+                # The rollback fails if the snapshot's transaction has ended, so a lost snapshot is detected here too.
                 query(connection, "ROLLBACK TO SAVEPOINT unlocked")
                 if checksum is None:
                     break
@@ -186,9 +188,9 @@ def checksum_snapshot(
 
 
 def checksum_again(connections: Sequence[Any], tables: Sequence[TableChecksums]) -> list[TableChecksums]:
-    """Compute checksums on a second server for the columns and key ranges in `tables`.
+    """Compute checksums on the restored copy, using the same columns and key ranges as the source's `tables`.
 
-    The data on that server must not change during the call.
+    The copy's data must not change during the call.
 
     Raises:
         mysql.connector.Error: The server is unavailable.

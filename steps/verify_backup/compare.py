@@ -121,7 +121,8 @@ class SourceComparison:
     def _read_source(self) -> SourceSnapshot | StepError:
         """Take a new snapshot of the source cluster.
 
-        An error on the source is returned. An error in the binlog archive or the restored copy is raised.
+        If the source cluster fails, return the error instead of raising it. Errors from the binlog archive or the
+        restored copy are raised.
         """
         options, history = self._options, self._archive.history
         archived = self._archive.extent().last.known
@@ -129,7 +130,7 @@ class SourceComparison:
             version = str(query(connection, "SELECT VERSION()")[0][0])
         try:
             addresses, credentials = self._live()
-            # Keep reading the same server, because table fingerprints cannot be compared across servers.
+            # Take every snapshot from the same server, because table fingerprints cannot be compared across servers.
             wanted = self.result.server if self.result.snapshots else options.server
             server = choose_server(self._backup.cluster, addresses, credentials, wanted)
             self.result = replace(self.result, server=server.pod)
@@ -185,8 +186,7 @@ class SourceComparison:
         readable = [name for name in names if name not in uncompared]
         copies = checksum_again(connections, [source.checksums[name] for name in readable])
         for name, copy in zip(readable, copies, strict=True):
-            # Also count the copy's rows. If the key ranges missed some rows on both servers, the checksums alone would
-            # still match.
+            # Count the copy's rows as well, because checksums miss rows that fall outside every key range.
             rows = 0 if copy.error else int(query(connections[0], f"SELECT COUNT(*) FROM {name}")[0][0])
             detail = describe_rows(source.checksums[name], copy, rows)
             if detail and name in source.changed:

@@ -68,7 +68,7 @@ def compare_tables(target: Target, plan: RestorePlan, manifest: Manifest, parall
             bar.advance(size)
 
     tasks = [task for table in plan.tables for task in _tasks(table, manifest, lock, advance)]
-    # Start the largest tasks first, so that a large task does not end up running alone.
+    # Start with the largest tasks, so that all connections finish at about the same time.
     tasks.sort(key=lambda task: task.size, reverse=True)
     stopped = threading.Event()
 
@@ -108,7 +108,7 @@ def _tasks(
             with lock:
                 found.bad.append(f"CHECK TABLE reports: {'; '.join(wrong[:3])}")
         elif not size and [kind for kind, _ in messages] == ["note"]:
-            # An empty table may use an engine that does not support CHECK TABLE, such as MEMORY.
+            # CHECK TABLE returns only a note for engines such as MEMORY. Accept that if the table is empty.
             found.check = "not supported"
         elif found.check != "OK":
             with lock:

@@ -133,7 +133,7 @@ def normalize(kind: str, made: Iterable[Statement], collations: Mapping[str, str
 
 
 def _with_collations(sql: str, collations: Mapping[str, str]) -> str:
-    """Rewrite a CREATE TABLE statement so that columns with the table's default collation have no COLLATE.
+    """Rewrite a CREATE TABLE statement so that columns with the table's default collation have no COLLATE clause.
 
     This makes equivalent definitions identical. MySQL shows a column's character set, its collation or both, depending
     on how the column was declared.

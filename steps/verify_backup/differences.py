@@ -95,7 +95,10 @@ def _compare_definition(name: ObjectName, source: Inventory, copy: Inventory, fo
 
 
 def _expected_table(name: ObjectName, source: Inventory, copy: Inventory, found: Findings) -> str:
-    """Return the source's CREATE TABLE statement with the changes that a restore makes."""
+    """Return the CREATE TABLE statement that the restored copy should have.
+
+    This is the source's statement without its storage location, and with InnoDB if the restore converted the table.
+    """
     created = source.definitions[name][0].sql
     if (sql := without_place(created)) != created:
         found.exceptions["Tables whose tablespace or data directory was not compared"].append(str(name))

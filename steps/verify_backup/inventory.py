@@ -92,7 +92,7 @@ def read_inventory(connection: Any, selection: Selection) -> Inventory:
     The caller must prevent concurrent DDL. This function changes session variables.
     """
     query(connection, SESSION_SQL)
-    # Cached statistics are enough for the progress report. Refreshing them would open every table.
+    # Use cached table statistics, which are only needed to report progress. Refreshing them would open every table.
     query(connection, "SET SESSION information_schema_stats_expiry = DEFAULT")
     catalog = read_schemas(connection, selection)
     accounts = read_accounts(connection, selection)
@@ -123,7 +123,7 @@ def _names(schema: SchemaInfo) -> Iterator[ObjectName]:
 
 
 def _definition(connection: Any, name: ObjectName) -> list[Statement]:
-    # Avoid `show_definition` for tables. It may scan the table, which is too slow under the instance lock.
+    # `show_definition` may scan a table's rows, which is too slow under the instance lock, so avoid it for tables.
     if name.kind == "table":
         return [Statement(read_exact_definition(connection, name.schema, name.name))]
     return show_definition(connection, name.schema, name.kind, name.name or name.schema, invisible_key=True)

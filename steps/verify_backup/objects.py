@@ -80,7 +80,7 @@ def check_objects(bucket: Bucket, folder: str, manifest: Manifest, parallel: int
     def check_file(name: str) -> Damage | None:
         return check_object(bucket, folder, name, manifest.files[name], sizes.get(name), advance)
 
-    # Start with the largest files, so that a large file does not end up being read alone.
+    # Start with the largest files, so that all threads finish at about the same time.
     names = sorted(manifest.files, key=lambda name: manifest.files[name].size, reverse=True)
     with ThreadPoolExecutor(parallel) as pool:
         damaged = [damage for damage in pool.map(check_file, names) if damage]

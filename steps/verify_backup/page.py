@@ -162,7 +162,7 @@ def rows(result: Result) -> list[PhaseBar]:
 
 
 def equal_chunks(table: TableResult) -> str:
-    """Format the number of chunks in a table that match the backup."""
+    """Format how many of a table's chunks match the backup, for example as ``3 of 4``."""
     if table.uncompared == table.chunks:
         return "counted only"
     return f"{table.same:,} of {table.chunks:,}" + (f" ({table.uncompared:,} counted only)" if table.uncompared else "")

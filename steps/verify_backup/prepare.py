@@ -163,7 +163,7 @@ def verify_prepare(
             compare_server=compare_server or "",
             rate_limit=rate_limit,
         )
-        # The lease outlives this step, so that the backup cannot be pruned between steps.
+        # Keep the backup's read lease after this step ends, so that the backup cannot be pruned between steps.
         with read_lease(bucket, name, run, lingers=True):
             order = with_manifest(
                 order, read_manifest(bucket, source.prefix + MANIFEST, name, locked=mode == "objects")
@@ -246,7 +246,10 @@ def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False
 
 
 def with_manifest(order: VerificationRequest, manifest: Manifest | str) -> VerificationRequest:
-    """Add the manifest's summary to a verification request, or set `problem` if `manifest` is an error."""
+    """Add the manifest's summary to a verification request.
+
+    If `manifest` is an error message instead, store it in the request's `problem` field.
+    """
     if isinstance(manifest, str):
         return replace(order, problem=manifest)
     snapshot_time = parse_time(manifest.begin)

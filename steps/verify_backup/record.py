@@ -122,7 +122,7 @@ class ObjectsResult:
 
 @dataclass(frozen=True)
 class ScratchTimes:
-    """A scratch cluster, with ISO timestamps of when it was requested and when it became ready."""
+    """A description of a scratch cluster, including the ISO times at which it was requested and became ready."""
 
     name: str
     requested_at: str
@@ -203,7 +203,7 @@ class Difference:
     Attributes:
         kind: The object type, such as table, view or account.
         name: The object's name, quoted as in SQL.
-        detail: The rest of a sentence that starts with `kind` and `name`.
+        detail: How the object differs, worded to follow `kind` and `name` in a sentence.
     """
 
     kind: str

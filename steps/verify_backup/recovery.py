@@ -68,8 +68,7 @@ class ScratchRecovery:
         plan = plan_recovery(self._archive.bucket, [self._backup], RecoveryTarget(), keyring, [self._archive])
         if gtids is None:
             return plan
-        # Select transactions by GTID instead of by binlog position, because each member may commit independent
-        # transactions in a different order.
+        # Members may commit independent transactions in different orders, so select by GTID, not by binlog position.
         wanted = gtids - gtids_of(self._backup)
         if lacking := wanted - plan.gtids:
             raise StepError(f"The binlog archive for {self._backup.name} does not contain {lacking}.")
@@ -82,8 +81,8 @@ class ScratchRecovery:
         with self._scratch.session() as connection:
             stop_events(connection)
             query(connection, "SET GLOBAL group_replication_transaction_size_limit = 0")
-            # The recovery applies the saved settings when it ends. Save the current ones so that the event scheduler
-            # stays off afterwards.
+            # A recovery ends by reverting to the server settings that are saved in its state.
+            # Save the current settings in the recovery's state, so that the event scheduler stays off afterwards.
             current = {name: query(connection, f"SELECT @@global.{name}")[0][0] for name in SETTINGS}
             settings = {name: value for name, value in current.items() if value != "DISABLED"}
             state = read_recovery(connection) or RecoveryState(backup=backup.name, workflow="", settings=settings)

@@ -123,7 +123,7 @@ def check_archive(
 
 
 def _find_history(bucket: Bucket, backup: Backup, *, wait: bool) -> Extent | None:
-    """Find the binlog archive that can be replayed on a backup. Return the range that it covers, or None.
+    """Find the binlog archive that continues from a backup, and return its range of transactions or None.
 
     If `wait` is true, first wait for the archive to catch up with the backup.
     """
@@ -144,9 +144,10 @@ def _forked(reason: str) -> ReplayResult:
 
 
 def _behind_backup(extent: Extent, backup: Backup) -> ReplayResult:
-    """Return the result for a binlog archive that has not reached the backup's snapshot yet.
+    """Return the replay result for a binlog archive that ends before the backup's snapshot.
 
-    This is reported as a problem unless the backup's age is within the archiver's maximum lag.
+    A backup that is younger than the archiver's maximum lag gets only a note. For an older backup, the result reports a
+    problem.
     """
     ends = f"The binlog archive ends at {iso(extent.complete_until)}, before this backup"
     if extent.status and time.time() - backup.begin.timestamp() < extent.status.max_lag_seconds:
@@ -155,7 +156,10 @@ def _behind_backup(extent: Extent, backup: Backup) -> ReplayResult:
 
 
 def _measure_rpo(extent: Extent, live: LiveCluster) -> ReplayResult:
-    """Measure the RPO by comparing the binlog archive with the live cluster. `extent` must be up to date."""
+    """Measure the RPO by comparing the binlog archive with the live cluster.
+
+    `extent` describes the range of transactions in the archive, and must have been read just before this call.
+    """
     try:
         addresses, credentials = live()
         logs = [server for server in read_logs(addresses, credentials) if server.group == extent.archive.history.group]
@@ -174,7 +178,10 @@ def _measure_rpo(extent: Extent, live: LiveCluster) -> ReplayResult:
 
 
 def _first_commit(address: str, credentials: Credentials, known: GtidSet) -> datetime | None:
-    """Return the commit time of the first transaction not in `known`, or None if the member cannot send it."""
+    """Return the commit time of a member's first transaction that is not in the GTID set `known`.
+
+    Return None if the member cannot stream that transaction from its binary log.
+    """
     with suppress(StepError), follow(address, credentials, known) as stream:
         return next(stream.reader.transactions()).committed
     return None

@@ -138,9 +138,9 @@ def read_result(bucket: Bucket, place: str, *, stopped: bool) -> Result | None:
 
 
 def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyReportOutputs:
-    """Write the three report files into `folder`, and store the verdict next to the backups.
+    """Write the HTML, JSON and XML reports into `folder`, and store the verdict in the backup bucket.
 
-    INVALID and ABORTED are not stored, because they would hide the verdict of an earlier run.
+    An INVALID or ABORTED verdict is not stored, because it would hide the verdict of an earlier run.
     """
     html, json_path, xml = folder / HTML, folder / JSON, folder / XML
     html.write_text(verify_page.render(result))
@@ -152,7 +152,7 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
         key = f"{VERIFICATIONS}/{result.order.backup}/{result.order.run}.json"
         bucket.put(key, json.dumps(summary(result, report), indent=1).encode())
         log("verdict-stored", key=key)
-    # Release the read lease that was kept between steps.
+    # Release the lease that has protected the backup from pruning since verify-prepare.
     bucket.delete(f"{leases.FOLDER}/{result.order.backup}/{result.order.run}.lingers")
     return VerifyReportOutputs(
         result.outcome.value,

@@ -51,7 +51,7 @@ from steps.verify_backup.scratch_spec import COPIED_FIELDS as COPIED_FIELDS
 from steps.verify_backup.scratch_spec import scratch_fields, source_from_backup
 
 NAME = "verify-backup"
-"""The runbook name under which scratch clusters are recorded in the journal."""
+"""The runbook name under which scratch clusters are recorded in the cleanup journal."""
 OLD_FINALIZER = "tiphys.dev/scratch"
 REQUESTED = "tiphys.dev/requested-at"
 """Annotation that records when the scratch cluster was requested, as an ISO timestamp with milliseconds."""
@@ -72,8 +72,8 @@ class VerifyScratchOutputs:
 def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchOutputs:
     """Create the scratch cluster and wait until its servers are ONLINE."""
     request = load_record(VerificationRequest, order)
-    # For a physical backup, verify-restore creates the cluster instead. The operator clones the data from that step's
-    # pod, so the cluster spec needs the pod's address.
+    # For a physical backup, the verify-restore step creates the scratch cluster.
+    # The operator clones the data from the verify-restore pod, so the cluster spec needs that pod's address.
     if request.method == PHYSICAL:
         times = ScratchTimes(request.scratch, now(), now(), version_for(request.server_version), request.servers)
     else:
@@ -84,7 +84,7 @@ def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchO
 
 
 def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> ScratchTimes:
-    """Create the scratch cluster unless it exists, wait until its servers are ONLINE, and stop their events."""
+    """Create the scratch cluster if needed, wait until its servers are ONLINE, and turn off their event schedulers."""
     cluster = create_or_resume(kube, request, workflow)
     requested = str(cluster["metadata"]["annotations"][REQUESTED])
     credentials = root_credentials(kube, cluster)
@@ -178,7 +178,7 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
 
     Raises:
         Refused: Another cluster has the same name, or the cluster is being deleted.
-        BadParameters: The journal does not exist.
+        BadParameters: The cleanup journal does not exist.
     """
     name = order.scratch
     found = kube.find("innodbclusters", name)
@@ -199,10 +199,10 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
 
 
 def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[Object, Object]:
-    """Add the scratch cluster to the journal, and return the InnoDBCluster and the Secret to create."""
+    """Record the scratch cluster in the cleanup journal, and return the InnoDBCluster and Secret to create."""
     name = order.scratch
-    # If another runbook in this workflow already has a journal entry, keep it. That runbook's cleanup also removes the
-    # scratch cluster.
+    # Do not overwrite a cleanup journal entry that another runbook in this workflow has written.
+    # The other runbook's cleanup also removes the scratch cluster.
     if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
@@ -245,7 +245,8 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
     for elapsed in polling.poll(math.inf, interval=0.5):
         if not (pods := kube.all("pods", f"{CLUSTER_LABEL}={name}")):
             break
-        # Allow for the pods' grace period. It is 120 s, including a 60 s sleep (cluster_objects.py, operator 9.1).
+        # Wait at least for the pods' termination grace period.
+        # Operator 9.1 sets the grace period to 120 s, which includes a 60 s sleep (cluster_objects.py).
         timeout = max(seconds, *(float(pod["metadata"].get("deletionGracePeriodSeconds") or 0) for pod in pods))
         if elapsed > timeout:
             raise Temporary(f"{len(pods)} pods of scratch cluster {name} have not stopped in {timeout:.0f} s")

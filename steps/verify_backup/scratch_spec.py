@@ -45,7 +45,7 @@ def scratch_fields(source: SourceSpec, name: str) -> dict[str, Any]:
     if "metrics" in fields:  # Disable the ServiceMonitor, which would raise alerts about a temporary cluster.
         fields["metrics"]["monitor"] = False
     if keyring := fields.get("keyring"):
-        # Loading a dump creates encryption keys. Use a separate keyring to keep them out of the source's keyring.
+        # Loading a dump creates encryption keys, so use a temporary keyring instead of the source cluster's.
         kind = "encryptedFile" if keyring.get("encryptedFile") else "file"
         own = {"fileName": "mysql_keyring", "readOnly": False, "storage": {"emptyDir": {}}}
         fields["keyring"] = {kind: {**keyring.get(kind, {}), **own}}
@@ -71,7 +71,8 @@ def source_from_backup(kube: Kube, stored: str, backup: str, *, authenticated: b
     except BadParameters:
         log("warning-given", message=f"The InnoDBCluster spec in {backup} is damaged, so like=backup will fail.")
         return None
-    source.spec.pop("version", None)  # Use the server version recorded in the backup instead.
+    # Ignore the spec's version, because the scratch cluster uses the version of the backed-up server.
+    source.spec.pop("version", None)
     if not authenticated:
         reason = "the backup is not encrypted"
     elif missing := missing_objects(kube, scratch_fields(source, source.name)):

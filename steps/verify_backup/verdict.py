@@ -194,7 +194,7 @@ def _wrong_answers(checks: DataResult | None) -> list[str]:
     wrong = []
     for answer in checks.answers:
         if answer.bad:
-            # Do not append the expected value for a list of rows, because the message already includes it.
+            # If a list of rows was expected, `answer.bad` already shows the expectation, so do not repeat it.
             expected = (
                 ""
                 if isinstance(answer.expect, list) and answer.expect
