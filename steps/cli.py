@@ -142,7 +142,7 @@ class LazyGroup(click.Group):
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the list of steps without importing them."""
+        """Write the list of steps for `--help`, without importing their modules."""
         with formatter.section("Steps"):
             formatter.write_dl([(name, COMMANDS[name][1]) for name in sorted(COMMANDS)])
 

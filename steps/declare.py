@@ -74,8 +74,8 @@ class StepOption(click.Option):
         if isinstance(value, str):
             typed, value = value, describe(self).normalize(value)
             if self.name == "cluster" and typed != value:
-                # Reject the cluster name instead of trimming it, because Argo has already used it to name a mutex.
-                # A mutex with the untrimmed name would not block other runs on this cluster.
+                # Reject a cluster name with surrounding whitespace, because Argo has already named a mutex after it.
+                # If the name were trimmed here, that mutex would not block other runs on the same cluster.
                 raise click.BadParameter(
                     f"{typed[:60]!r} has leading or trailing whitespace. Use {value[:60]!r}", ctx, self
                 )
@@ -113,7 +113,7 @@ class InputOption(click.Option):
 
     @property
     def file(self) -> str:
-        """Name of the file in the inputs folder."""
+        """Name of the artifact's file in ``$STEP_INPUTS``."""
         return str(self.show_default)
 
 
@@ -158,7 +158,7 @@ class StepCommand(click.Command):
 
     @property
     def internal(self) -> list[str]:
-        """Names of the options that the template fills in from the workflow."""
+        """Names of the options that the template fills in from the workflow's metadata."""
         names = [describe(param).name for param in self.params if isinstance(param, StepOption)]
         return [name for name in names if name in INTERNAL]
 

@@ -50,7 +50,7 @@ def log(event: str, **fields: Any) -> None:
     level = events()[event].level if event in events() else "info"
     if sys.stderr.isatty():
         if _state["bar"]:
-            # Erase the progress bar. Its next update redraws it below this line.
+            # Erase the progress bar before printing. The next progress update redraws the bar below the log line.
             print("\r\x1b[K", end="", file=sys.stderr)
         details = "  ".join(f"{key}={value}" for key, value in fields.items())
         alert = "" if level == "info" else f"{level.upper()} "
@@ -66,7 +66,7 @@ def log(event: str, **fields: Any) -> None:
     }
     text = json.dumps(line, default=str) + "\n"
     with _write_lock:
-        # Write the line in one call. With `print()`, another thread could write before the newline.
+        # Write the text and its newline in one call. With `print()`, another thread could write between the two.
         sys.stderr.write(text)
         sys.stderr.flush()
 
@@ -97,7 +97,7 @@ class Progress:
         return 0.2 if sys.stderr.isatty() else min(max(self.interval, elapsed / 20), SLOWEST)
 
     def finish(self) -> None:
-        """Report completion immediately."""
+        """Report that the operation is complete, even if no progress report is due."""
         self._report(time.monotonic(), ended=True)
         if sys.stderr.isatty():
             print(file=sys.stderr)

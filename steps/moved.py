@@ -56,7 +56,7 @@ class MovedModules(MetaPathFinder, Loader):
         return {module.rpartition(".")[0] for module in self._modules}
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        """Return the spec of a listed module, or None for any other module."""
+        """Return the import spec of a module that `moved.txt` mentions, or None for any other module."""
         if not name.startswith(self._prefix):
             return None
         is_old = name in self._modules or name in self._packages
@@ -103,7 +103,7 @@ class MovedModules(MetaPathFinder, Loader):
 
 
 def _is_import_path(old: str) -> bool:
-    """Return whether an entry refers to a module or a top-level name, rather than a class member or a signature."""
+    """Return whether a `moved.txt` entry is for a module or a top-level name, not a class member or a signature."""
     name = old.partition(":")[2]
     return "." not in name and "(" not in name
 
@@ -117,7 +117,8 @@ class _Alias:
 
     def __get__(self, instance: object, cls: type) -> Any:
         if _defining_class(cls, self._old) is not self._owner and self._new in vars(self._owner):
-            # An override called `super()`. Use the base class's attribute directly to avoid infinite recursion.
+            # A subclass override reached this alias through `super()`.
+            # Use the base class's attribute directly, because a normal lookup would call the override again.
             value = vars(self._owner)[self._new]
             if hasattr(value, "__get__"):
                 value = value.__get__(instance, cls)
@@ -135,7 +136,7 @@ class _Alias:
 
 
 def _defining_class(cls: type, *names: str) -> type:
-    """Return the first class in the method resolution order that defines one of the names."""
+    """Return the first class in the method resolution order of `cls` that defines any of `names`."""
     return next(base for base in cls.__mro__ if not vars(base).keys().isdisjoint(names))
 
 
@@ -165,7 +166,7 @@ def _apply_changes(module: ModuleType, lines: dict[str, str]) -> None:
 
 
 def _wrap(module: ModuleType, path: str, wrapper: Callable[[_Function, str, Any], _Function], detail: Any) -> None:
-    """Wrap a function, method, class constructor or step command callback."""
+    """Apply `wrapper` to the function, method, class constructor or step callback at `path` in `module`."""
     class_name, _, attribute = path.rpartition(".")
     owner = getattr(module, class_name) if class_name else module
     target = getattr(owner, attribute)
@@ -177,7 +178,7 @@ def _wrap(module: ModuleType, path: str, wrapper: Callable[[_Function, str, Any]
 
 
 def _computed_attribute(name: str, getter: str) -> property:
-    """Return a property that computes a removed attribute with the function at the import path `getter`."""
+    """Return a property that replaces a removed attribute. `getter` is the import path of its getter function."""
 
     def get(instance: object) -> Any:
         _warn(f"{name} is deprecated")
@@ -210,7 +211,7 @@ def _link_overrides(cls: type[object], renames: dict[str, str]) -> None:
         defined = vars(_defining_class(cls, old, new))
         if old in defined and not isinstance(defined[old], _Alias):
             if new in defined:
-                # The override with the old name is ignored. Use RuntimeWarning, which Python shows by default.
+                # Warn that the override under the old name is ignored. Python shows a RuntimeWarning by default.
                 _warn(f"{cls.__name__} defines both {old} and its new name {new}: only {new} is used", RuntimeWarning)
                 continue
             _warn(f"{cls.__name__} overrides {old}, which was renamed to {new}")

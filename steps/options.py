@@ -14,7 +14,7 @@ workflow = option(
     "--workflow",
     required=True,
     type=OBJECT_NAME,
-    help="Name of the workflow. It also identifies the run's rows in the write ledger.",
+    help="Name of the workflow. It also identifies the rows that the run's test clients write.",
 )
 
 dry_run = option(
@@ -35,7 +35,7 @@ allow_restart_outage = option(
 
 
 def finding_names(example: str = "") -> Text:
-    """Return the type of an `accept` parameter."""
+    """Return the click type for an `accept` parameter, which is a comma-separated list of finding names."""
     description = "a comma-separated list of finding names"
     return Text(description, "a-z,-", 120, first="a-z", last="a-z", form="choices", example=example)
 

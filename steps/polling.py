@@ -16,11 +16,11 @@ class Clock:
         return time.monotonic()
 
     def sleep(self, seconds: float) -> None:
-        """Block the calling thread."""
+        """Block the calling thread for `seconds`."""
         time.sleep(seconds)
 
     async def sleep_async(self, seconds: float) -> None:
-        """Suspend the calling task."""
+        """Suspend the calling asyncio task for `seconds`."""
         import asyncio  # Import on demand, because the steps do not use asyncio and it would slow their startup.
 
         await asyncio.sleep(seconds)

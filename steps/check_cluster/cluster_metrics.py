@@ -43,7 +43,7 @@ class ClusterMetrics:
 
 
 KEYS = tuple(item.name.replace("_", "-") for item in fields(ClusterMetrics))
-"""The keys of each entry in the output."""
+"""The JSON keys of each cluster's entry in the output `cluster-metrics`."""
 
 
 def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchecked: Mapping[str, BackupStatus]) -> str:
@@ -67,7 +67,8 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
         for one in examined
     ]
     entries += [ClusterMetrics(name, checked=0, **_backup_values(status)) for name, status in unchecked.items()]
-    # Skip warnings, because they are about an unreadable ConfigMap tiphys-clusters and not about a cluster.
+    # Add the declared clusters that do not exist, which have critical findings.
+    # A warning in `missing` only means that the ConfigMap tiphys-clusters is unreadable, so it gets no entry.
     entries += [
         ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
         for name, finding in missing

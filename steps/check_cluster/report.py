@@ -52,7 +52,7 @@ def document(examined: Sequence[CheckedCluster], at: datetime, missing: Missing 
 
 
 def described(server: Server) -> dict[str, Any]:
-    """Return a server's state for the JSON report, omitting its hundreds of settings."""
+    """Return a server's state for the JSON report, omitting its hundreds of system variables."""
     until = server.certificate_until
     return {
         "pod": server.pod,

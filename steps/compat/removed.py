@@ -6,7 +6,7 @@ SCOPE_SQL = "SELECT variable_scope FROM performance_schema.variables_metadata WH
 
 
 def index_of(length: int) -> bytes:
-    """Return the content of the `.idx` file for a chunk with the given uncompressed length."""
+    """Return the content of a dump chunk's `.idx` file, given the chunk's uncompressed length."""
     return length.to_bytes(8, "big")
 
 

@@ -25,7 +25,7 @@ class _FailOnMissing:
 
 
 class _SingleConnection:
-    """A replacement for `Target` that shares one existing connection between threads, one at a time."""
+    """A replacement for `Target` that lets threads take turns using one existing connection."""
 
     def __init__(self, connection: Any) -> None:
         self._connection = connection
@@ -68,10 +68,10 @@ def grant_privileges(current: _Function, connection: Any, plan: RestorePlan, acc
 
 
 def take_over(current: _Function, target: Any, gtid_set: str, most: int = MAX_TRANSACTIONS) -> Any:
-    """Accept a connection in place of a `Target`."""
+    """Call the current `take_over`, accepting a plain connection where it expects a `Target`."""
     return current(target if hasattr(target, "session") else _SingleConnection(target), gtid_set, most)
 
 
 def count_rows(current: _Function, target: Any, tables: Any, loaded: Any, parallel: int) -> None:
-    """Accept a `RestorePlan` in place of its list of tables."""
+    """Call the current `count_rows`, accepting a `RestorePlan` where it expects a list of tables."""
     current(target, tables.tables if isinstance(tables, RestorePlan) else tables, loaded, parallel)

@@ -8,13 +8,13 @@ from steps.mysql.waiting import ClusterRejected
 from steps.polling import poll
 
 REASON = "InvalidArgument"
-"""The `reason` of the operator's rejection event, which follows the status update.
+"""The `reason` of the event that the operator posts after it has marked an InnoDBCluster as INVALID.
 
 See on_innodbcluster_create in operator 9.1.0-2.2.2.
 """
 
 EVENT_SECONDS = 5.0
-"""Time to wait for the operator's event after the status has become INVALID."""
+"""Time to wait for the operator's rejection event after an InnoDBCluster's status has become INVALID."""
 
 
 def rejection_error(kube: Kube, resource: Object) -> ClusterRejected:

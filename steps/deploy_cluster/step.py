@@ -250,7 +250,7 @@ def write_address(kube: Kube, cluster: str, snapshot: ClusterSnapshot) -> tuple[
 
 
 def _verify_write(host: str, port: int, members: dict[str, str], credentials: Credentials, *, deadline: float) -> float:
-    """Run the write check, and retry until the deadline because a Router may have only just become ready."""
+    """Verify that the cluster accepts a write. Retry until the deadline, because a Router may still be starting."""
     for _ in poll_until(deadline, interval=1):
         try:
             return prove_write(host, port, members, credentials)

@@ -60,7 +60,10 @@ class BackupStatus:
 
 
 def read_backups(clusters: Sequence[Object]) -> Catalog | str:
-    """Return the backup catalog, or the reason why it is unavailable. S3 is read only if a cluster has opted in."""
+    """Return the backup catalog, or the reason why it is unavailable.
+
+    S3 is read only if at least one cluster has scheduled backups or binlog archiving enabled.
+    """
     labels = [item["metadata"].get("labels") or {} for item in clusters]
     if not any("on" in (item.get(BACKUPS_LABEL), item.get(BINLOGS_LABEL)) for item in labels):
         return "no cluster has scheduled backups or binlog archiving enabled"

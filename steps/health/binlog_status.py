@@ -14,12 +14,12 @@ from steps.kube.client import Object
 from steps.s3.bucket import Bucket
 
 GRACE = timedelta(minutes=2)
-"""Extra lag that is tolerated so that the schedule has time to start another archiver."""
+"""Lag that is tolerated beyond a binlog archive's limit, so that the schedule has time to restart the archiver."""
 FORK_REPORTED = timedelta(hours=1)
-"""Minimum time for which the metrics report a fork (a point at which the cluster diverged from its binlog archive).
+"""Minimum time for which the metrics report that a cluster has diverged from its binlog archive (a fork).
 
-A fork may mean data loss. A new backup is taken within minutes of a fork, and would otherwise clear the metric before
-anyone noticed.
+A fork may mean data loss. Without this minimum, the backup that follows within minutes would clear the metric before
+anyone noticed it.
 """
 
 
@@ -51,7 +51,7 @@ class BinlogStatus:
 
     @property
     def stale(self) -> bool:
-        """Whether the lag is too large to be explained by a restart of the archiver."""
+        """Whether the binlog archive lags by more than a restart of the archiver would explain."""
         return self.lag > self.max_lag + GRACE
 
     @property
@@ -60,14 +60,20 @@ class BinlogStatus:
         return not self.backup or bool(self.open_gaps)
 
     def has_forked(self, now: datetime) -> bool:
-        """Return whether the cluster diverged from its binlog archive, either recently or after its last backup."""
+        """Return whether the cluster should be reported as having diverged from its binlog archive.
+
+        A divergence is reported for at least `FORK_REPORTED`, and after that until there is a new usable backup.
+        """
         return self.fork is not None and (not self.backup or now - self.fork.found < FORK_REPORTED)
 
 
 def read_binlog_status(
     bucket: Bucket, cluster: Object, backups: Sequence[Backup], now: datetime
 ) -> BinlogStatus | None:
-    """Return the state of a cluster's archive, or None. Archives of earlier clusters with the same name are ignored."""
+    """Return the state of a cluster's binlog archive, or None if it has no archive.
+
+    Archives of earlier clusters with the same name are ignored.
+    """
     metadata = cluster["metadata"]
     created = parse_time(metadata["creationTimestamp"])
     archives = archives_of(bucket, metadata["namespace"], metadata["name"])
@@ -77,10 +83,10 @@ def read_binlog_status(
 
 
 def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> BinlogStatus:
-    """Return the lag and the newest usable backup of a binlog archive, as a `BinlogStatus`.
+    """Return the status of a binlog archive, including its lag and the newest backup that it can be replayed onto.
 
-    A backup is usable even if it is newer than the last archived transaction. Only the archiver can close that gap, so
-    another backup would not help.
+    A backup qualifies even if it is newer than the last archived transaction. In that case the archiver has to catch
+    up, and taking another backup would not help.
     """
     history, status = extent.archive.history, extent.status
     usable = [

@@ -20,7 +20,7 @@ from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
 from steps.s3.bucket import Bucket
 
 CRITICAL_LAG_SECONDS = 3600
-"""The finding becomes critical if the archive exceeds its allowed lag by this many seconds."""
+"""If the binlog archive exceeds its allowed lag by this many seconds, the warning becomes a critical finding."""
 _SEE_RUNS = "check the logs of archive-binlogs and schedule-binlogs (`tiphys runs` lists the runs)"
 _BACK_UP = (
     "wait for the schedule to start a backup; if that fails, find the cause with `tiphys runs`, then run "
@@ -38,7 +38,7 @@ class Archiving:
 
 
 def read_archiving(cluster: Object, catalog: Catalog | str) -> Archiving:
-    """Read the state of a cluster's archive. `catalog` is the backup catalog, or the error from reading it."""
+    """Read the state of a cluster's binlog archive. `catalog` is the backup catalog, or the error from reading it."""
     archiving = Archiving((cluster["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on")
     if not archiving.enabled:
         return archiving

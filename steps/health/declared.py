@@ -12,7 +12,11 @@ CHECK = "declaration"
 
 
 def judge_declaration(declarations: Declarations, cluster: Object) -> list[Finding]:
-    """Check a cluster's declaration. `cluster` must be the InnoDBCluster as stored, without the declared values."""
+    """Check a cluster's entry in the ConfigMap tiphys-clusters.
+
+    `cluster` must be the InnoDBCluster as Kubernetes stores it, before the entry's labels and annotations are merged
+    in.
+    """
     findings = []
     if problem := declarations.problem(cluster["metadata"]["name"]):
         impact = "drills and pruning are refused, and scheduled backups may not run"

@@ -98,7 +98,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
 
 
 def judge_facts(facts: Facts) -> list[Finding]:
-    """Return the findings of the basic checks, including those that passed."""
+    """Return the findings of the checks that need only `Facts`, including the checks that passed."""
     return [finding for judge in BASIC.values() for finding in judge(facts)]
 
 

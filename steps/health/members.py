@@ -126,7 +126,7 @@ def judge_operator(facts: Facts) -> list[Finding]:
     status = f"status {facts.operator_status or 'empty'}, {facts.operator_online} online"
     if facts.writers_by_mode:
         return [Finding("operator", OK, f"{status} (not meaningful for a group in multi-primary mode)")]
-    # After a scale-down, operator 9.1.0-2.2.2 keeps reporting ONLINE_PARTIAL until the next change.
+    # Tolerate ONLINE_PARTIAL for a healthy group, because operator 9.1.0-2.2.2 keeps that status after a scale-down.
     stale = topology.is_whole and facts.operator_status == "ONLINE_PARTIAL"
     agrees = (facts.operator_status == "ONLINE") == topology.is_whole
     if facts.operator_online == topology.online and (agrees or stale):
@@ -216,8 +216,8 @@ def judge_pods(facts: Facts) -> list[Finding]:
         release = next(
             (command for pod, command in facts.abandoned_pods.items() if reason.startswith(f"pod {pod} ")), ""
         )
-        # With operator 9.1.0-2.2.2, a pod stays in Terminating if `on_pod_delete` sees two primaries in a failover.
-        # Recommend removing the stuck pod's finalizers, after which the operator rejoins the member.
+        # Operator 9.1.0-2.2.2 leaves a pod in Terminating if its `on_pod_delete` sees two primaries during a failover.
+        # For a stuck pod, recommend removing its finalizers. The operator then rejoins the member to the group.
         stuck_impact = "the operator has stopped handling this pod, and the member will not recover automatically"
         findings.append(Finding("pods", WARNING, reason, stuck_impact if release else impact, release or advice))
     return findings

@@ -34,7 +34,7 @@ KEYLESS_SQL = (
 
 
 ERRANT_SECONDS = 15.0
-"""Time allowed for a secondary's transaction to appear on the primary before it is considered errant."""
+"""A transaction on a secondary is considered errant if the primary still lacks it after this many seconds."""
 
 REGISTRATION_SECONDS = 10.0
 """Time allowed for the operator to add a member that has just come ONLINE to the cluster metadata."""

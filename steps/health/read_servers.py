@@ -62,7 +62,7 @@ def read_server(connection: Any, pod: str) -> Server:
         settings=settings,
         persisted={str(name): str(value) for name, value in query(connection, PERSISTED_SQL)},
         certificate_until=not_after(str(status.get("Ssl_server_not_after") or "")),
-        # Exclude our own connection.
+        # Do not count the health check's own connection.
         connections=max(0, int(status["Threads_connected"]) - 1),
         clock=clock,
         clock_error=error,

@@ -243,7 +243,7 @@ class Kube:
             stream = websocket.WSClient(self._connection.settings, url, self._connection.headers(), capture_all=False)
         except ApiException as error:
             raise error_for_status(error.status, error.body, action) from error
-        except Exception as error:  # websocket-client's errors share no narrower base class.
+        except Exception as error:  # websocket-client's errors have no common base class other than Exception.
             status = getattr(error, "status_code", None)
             body = getattr(error, "resp_body", None)
             if status:

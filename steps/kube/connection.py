@@ -118,7 +118,7 @@ def _check_certificates_as_kubectl_does(api: Any) -> None:
 
     class ApiConnection(HTTPSConnection):
         def connect(self) -> None:
-            # Use a separate context for each connection, because urllib3 loads the certificates into it every time.
+            # Use a separate TLS context for each connection, because urllib3 reloads the certificates on every connect.
             # OpenSSL corrupts the heap if several threads load certificates into the same context.
             self.ssl_context = ssl_.create_urllib3_context(cert_reqs=ssl_.resolve_cert_reqs(self.cert_reqs))
             self.ssl_context.verify_flags &= ~ssl.VERIFY_X509_STRICT

@@ -62,7 +62,7 @@ def is_cordoned(node: Object) -> bool:
 
 
 def cordon(kube: Kube, name: str, note: Cordon) -> Cordon:
-    """Cordon a node and annotate it with the owner. An existing annotation of the same workflow is kept.
+    """Cordon a node, and record the owning workflow in an annotation. A repeated call keeps the first annotation.
 
     Returns:
         The annotation on the node. Its `before` field is true if the node was already cordoned.

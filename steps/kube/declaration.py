@@ -34,7 +34,7 @@ _NULL = ("", "~", "null", "Null", "NULL")
 
 @dataclass(frozen=True)
 class Declaration:
-    """The valid labels and annotations of a ConfigMap entry, and a description of each ignored part."""
+    """One cluster's entry in the ConfigMap tiphys-clusters: its valid labels and annotations, and its errors."""
 
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
@@ -42,7 +42,7 @@ class Declaration:
 
 
 def parse_declaration(text: str) -> Declaration:
-    """Parse a cluster's ConfigMap entry. The ``tiphys.dev/`` prefix is optional in keys."""
+    """Parse a cluster's entry in the ConfigMap tiphys-clusters. Keys may omit the ``tiphys.dev/`` prefix."""
     import yaml
 
     declaration = Declaration()
@@ -81,7 +81,7 @@ def _pairs(node: Any, what: str, domain: str, problems: list[str]) -> Iterator[t
 
 
 def _add(declaration: Declaration, section: str, key: str, node: Any) -> str:
-    """Add a key to the declaration, or return the reason why it is invalid."""
+    """Add a label or annotation to `declaration`. If it is invalid, return the reason instead."""
     known = [name.removeprefix(DOMAIN) for name in (LABELS if section == "labels" else ANNOTATIONS)]
     if (name := key.removeprefix(DOMAIN)) not in known:
         similar = get_close_matches(name.rpartition("/")[2], known, 1, 0.8)

@@ -50,7 +50,7 @@ class Declarations:
         return {**cluster, "metadata": {**meta, "labels": labels, "annotations": annotations}}
 
     def problem(self, name: str) -> str:
-        """Return the reason why a cluster's declaration may be incomplete, or an empty string."""
+        """Describe any problem with a cluster's entry in the ConfigMap tiphys-clusters, or return an empty string."""
         if self.error:
             return f"ConfigMap {CONFIG_MAP} cannot be read: {self.error.rstrip('.')}"
         if (entry := self.entries.get(name)) and entry.problems:
@@ -58,7 +58,10 @@ class Declarations:
         return ""
 
     def drill_refusal(self, name: str) -> str:
-        """Return a refusal if the cluster's declaration forbids drills or cannot be read, otherwise an empty string."""
+        """Return a refusal if the ConfigMap tiphys-clusters forbids drills on a cluster, or else an empty string.
+
+        Drills are also refused if the cluster's entry is unreadable or invalid.
+        """
         if problem := self.problem(name):
             return f"it is unknown whether {name} allows drills or needs approval, because {problem}"
         if (entry := self.entries.get(name)) and entry.labels.get(DRILLS) == "forbidden":
@@ -66,7 +69,10 @@ class Declarations:
         return ""
 
     def missing(self, clusters: Iterable[Object]) -> list[str]:
-        """Return the names of declared clusters that do not exist. `clusters` must list the whole namespace."""
+        """Return the names of the clusters that are declared in the ConfigMap tiphys-clusters but do not exist.
+
+        `clusters` must contain every InnoDBCluster in the namespace.
+        """
         existing = {cluster["metadata"]["name"] for cluster in clusters}
         return [name for name in self.entries if name not in existing]
 
@@ -123,10 +129,10 @@ def with_declared(kube: Kube, cluster: Object, *, strict: bool = False) -> Objec
 
 
 def may_be_on(kube: Kube, cluster: Object, label: str) -> bool:
-    """Return whether a cluster's opt-in label is "on", or might be.
+    """Return whether a cluster's opt-in label is "on". Also return True if its value cannot be determined.
 
-    The label might be "on" if it is not set on the InnoDBCluster and the cluster's entry in the ConfigMap
-    tiphys-clusters is invalid or unreadable.
+    If the InnoDBCluster lacks the label, it is looked up in the ConfigMap tiphys-clusters. The value is unknown if
+    the cluster's entry there is invalid or unreadable.
     """
     meta = cluster["metadata"]
     if (value := (meta.get("labels") or {}).get(label)) is None:

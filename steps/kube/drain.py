@@ -55,9 +55,10 @@ TICK_SECONDS = 0.02
 LOOK_SECONDS = 0.5
 """Minimum interval between requests to list the node's pods."""
 LOOK_SHARE, LOOK_MOST = 2, 2.0
-"""Factor and maximum (in seconds) for the pause after a slow request to list the node's pods.
+"""Multiplier and upper limit (in seconds) for the pause between requests to list the node's pods.
 
-The pause is the request's duration times the factor. This limits the load on the API server if a node has many pods.
+The pause is the duration of the last request times the multiplier. Slow requests are thus sent less often, which limits
+the load on the API server if a node has many pods.
 """
 
 
@@ -160,7 +161,7 @@ def _decide(pod: Object, policy: Policy) -> Decision:
     if finished:
         return decision(Action.SKIP, FINISHED)
     if namespace == policy.namespace and labels.get(WORKFLOW_LABEL) == policy.workflow:
-        # Skip this workflow's pods. The drain step itself runs elsewhere, but the previous step may have run here.
+        # Do not evict this workflow's pods. The drain step runs on another node, but an earlier step may have run here.
         return decision(Action.SKIP, OWN_STEP)
     is_of_cluster = namespace == policy.namespace and labels.get(CLUSTER_LABEL) == policy.cluster
     volumes = [str(volume["name"]) for volume in spec.get("volumes") or [] if "emptyDir" in volume]
@@ -192,10 +193,10 @@ def drain_timeout(decisions: Sequence[Decision]) -> int:
 
 
 def servers_that_wait(decisions: Sequence[Decision]) -> int:
-    """Return how many evictions must wait for a previously evicted MySQL server to rejoin its group.
+    """Return the number of times that the drain must wait for an evicted MySQL server to rejoin its group.
 
-    Servers of the same cluster are evicted one at a time, so the cluster with the most servers on the node determines
-    the result.
+    Servers of the same cluster are evicted one at a time, while different clusters proceed in parallel. The result is
+    therefore one less than the largest number of servers that any cluster has on the node.
     """
     servers = Counter(
         decision.cluster for decision in decisions if decision.action is Action.EVICT and decision.cluster
@@ -336,7 +337,7 @@ def _evict(kube: Kube, eviction: Eviction, started: float, reason_to_wait: Calla
         eviction.refusal = str(error)
         return
     except StepError as error:
-        # Keep retrying in case the API server recovers. A permanent error is reported when the drain ends.
+        # Keep retrying the eviction in case the API server recovers. If it never succeeds, the drain reports the error.
         eviction.refusal = str(error)
         if not isinstance(error, Temporary) and eviction.attempts == 1:
             log("eviction-failed", pod=eviction.pod, namespace=eviction.namespace, why=str(error))

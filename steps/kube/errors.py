@@ -44,7 +44,7 @@ def status_message(body: bytes | str | None) -> str:
         return text.strip()[:300]
     if not isinstance(status, dict):
         return text[:300]
-    # The name of the blocking PodDisruptionBudget appears only in details.causes.
+    # Include `details.causes`, the only field that names the PodDisruptionBudget that blocked an eviction.
     causes = [str(cause.get("message") or "") for cause in (status.get("details") or {}).get("causes") or []]
     parts = [str(status.get("message", "")), *(cause for cause in causes if cause)]
     messages = parts[:1] + [part for part in parts[1:] if part not in parts[0]]

@@ -23,7 +23,7 @@ def is_terminating(pod: Object) -> bool:
 
 
 ABANDONED_AFTER = timedelta(seconds=60)
-"""Time after which a finalizer is considered stuck. Oracle's operator retries a pod's deletion handler every 30 s."""
+"""Time after which a pod's finalizer is considered stuck. It spans two of the operator's 30 s retry intervals."""
 
 
 def abandoning_finalizers(pod: Object, now: datetime | None = None) -> list[str]:
@@ -73,7 +73,7 @@ def why_not_ready(pod: Object) -> str:
 
 
 def backoff_reason(pod: Object) -> str:
-    """Describe the container that is in back-off and its last exit. Return an empty string if there is none."""
+    """If a container of the pod is in back-off, describe it and its last exit. Otherwise return an empty string."""
     if is_ready(pod) or is_terminating(pod):
         return ""
     for container in _containers(pod.get("status", {})):

@@ -104,7 +104,7 @@ def _node_selector_matches(selector: Object | None, node: Object) -> bool:
     for term in selector.get("nodeSelectorTerms") or []:
         expressions, fields = term.get("matchExpressions") or [], term.get("matchFields") or []
         if not expressions and not fields:
-            continue  # An empty term matches no node.
+            continue  # In Kubernetes, an empty node selector term matches no node.
         if all(_requirement_matches(requirement, labels) for requirement in expressions) and all(
             _requirement_matches(requirement, name) for requirement in fields
         ):

@@ -35,7 +35,7 @@ def instance_labels(source: Object | None) -> dict[str, str]:
 
 
 def phase_of(workflow: Object) -> str:
-    """Return a run's phase, or an empty string if the controller has not seen it yet."""
+    """Return a run's phase, or an empty string if Argo's controller has not processed the run yet."""
     return str((workflow.get("status") or {}).get("phase") or "")
 
 
@@ -44,7 +44,7 @@ def is_over(workflow: Object) -> bool:
 
 
 def has_not_started(workflow: Object) -> bool:
-    """Return whether a run has not started, because the controller has not seen it or it is waiting for a lock."""
+    """Return whether a run has yet to start, because Argo's controller has not seen it or it is waiting for a lock."""
     return phase_of(workflow) in ("", "Pending") and not nodes_of(workflow)
 
 
@@ -74,7 +74,7 @@ def artifact_key(workflow: Object, name: str) -> str:
 
 
 def running_steps(workflow: Object) -> list[str]:
-    """Return the template names of the running pods."""
+    """Return the template names of a workflow's running pods."""
     pods = [node for node in nodes_of(workflow).values() if node.get("type") == "Pod"]
     return sorted({str(node.get("templateName")) for node in pods if node.get("phase") == "Running"})
 
@@ -147,7 +147,7 @@ def _compress_nodes(nodes: dict[str, Object]) -> str:
 
 
 def _outputs(node: Object, values: Mapping[str, str]) -> Object:
-    """Return the node's outputs with the supplied values filled in, or {} if it has no output parameters."""
+    """Return a Suspend node's outputs with `values` filled in, or {} if the node has no output parameters."""
     outputs = node.get("outputs") or {}
     if not outputs.get("parameters"):
         return {}
@@ -155,7 +155,8 @@ def _outputs(node: Object, values: Mapping[str, str]) -> Object:
     supplied = []
     for parameter in outputs["parameters"]:
         if (name := parameter["name"]) in allowed:
-            # Ignore an enum parameter's default, because it is the answer for a timeout, such as a rejected approval.
+            # Require an explicit value for an enum parameter.
+            # The default of such a parameter is the answer after a timeout, such as rejecting an approval.
             value = values.get(name, None if allowed[name] else parameter["valueFrom"].get("default"))
             if value is None:
                 raise BadParameters(f"{name} is required; add -p {name}={'|'.join(allowed[name]) or '...'}")

@@ -31,7 +31,7 @@ FIRST_EMPLOYEE = 10_001
 MANAGERS, MANAGER_YEARS = 2 * len(DEPARTMENTS), 12
 FIXED_ROWS = len(DEPARTMENTS) + MANAGERS
 MIN_ROWS = 1000
-"""Minimum number of rows in a data set. It leaves enough room for the department managers."""
+"""Minimum number of rows in a data set. It is large enough to include all department managers."""
 
 TODAY, NO_END = date(2026, 1, 1), "9999-01-01"
 _START = date(1930, 1, 1)
@@ -101,7 +101,7 @@ def plan_blocks(rows: int) -> list[Block]:
     blocks: list[Block] = []
     while remaining > 0:
         full_size = BLOCK_ROWS + (0 if blocks else FIXED_ROWS)
-        # A remainder that is too small for one employee is added to the previous block.
+        # If the rows left after this block would be too few for one employee, add them to this block.
         size = remaining if remaining < full_size + rows_of(1) else full_size
         blocks.append(Block(len(blocks), size))
         remaining -= size
@@ -136,7 +136,7 @@ def _careers(rng: Random, first: bool, remaining: int) -> Iterator[tuple[int, in
         row_count = rows_of(service)
         last = position + 1 == len(years)
         if last or remaining - row_count < rows_of(1):
-            # Too few rows remain for another employee, so adjust this employee's salary count to reach the total.
+            # This is the block's last employee. Adjust the number of salary rows so that the block has its exact size.
             last_service = service if remaining >= row_count else 1
             yield last_service, last_service + remaining - rows_of(last_service)
             return
@@ -189,7 +189,7 @@ def _department(chance: float) -> int:
 
 
 def _handover(managing: int) -> int:
-    """Return the day on which a department's first manager leaves and its second one begins."""
+    """Return the day on which a department's second manager takes over from the first."""
     return _TODAY - 5 * _YEAR - 100 * (managing % len(DEPARTMENTS))
 
 

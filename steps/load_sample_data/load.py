@@ -21,7 +21,7 @@ from steps.log import Progress
 from steps.mysql.connection import SERVER_PORT, Credentials, query, quoted, session
 
 PROGRESS_TABLE = "tiphys_sample_data"
-"""The table with one row per loaded block. Row -1 describes the requested data set."""
+"""Name of the table that records each loaded block of sample rows. Its row -1 describes the requested data set."""
 
 STATEMENT_BYTES = 1_000_000
 """Maximum size of one INSERT, far below max_allowed_packet (64 MiB) and the group's transaction limit (143 MB)."""
@@ -158,13 +158,13 @@ def _take_blocks(queue: SimpleQueue[Block], failed: list[bool]) -> Iterator[Bloc
 
 
 def _skip_checks(connection: Any, schema: str) -> None:
-    """Select the schema and disable key checks, because the generated keys are consistent by construction."""
+    """Set the default schema, and disable foreign key and uniqueness checks, which the generated rows do not need."""
     query(connection, f"USE {quoted(schema)}")
     query(connection, "SET SESSION foreign_key_checks=0, unique_checks=0, innodb_lock_wait_timeout=60")
 
 
 def write_block(connection: Any, seed: int, block: Block) -> None:
-    """Write one block and its progress row in one transaction."""
+    """Insert a block of sample rows and record it in the progress table, in one transaction."""
     rows = make_rows(seed, block)
     query(connection, "START TRANSACTION")
     for table in TABLES:

@@ -60,7 +60,8 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     values = {key: value for key, value in lock.stored().items() if value or key == "before"}
     annotations: dict[str, str | None] = {ANNOTATION: json.dumps(values, sort_keys=True)}
     if SEEN_PRIMARY in (resource["metadata"].get("annotations") or {}):
-        # Clear the last recorded primary, so that the next health check does not mistake a switch for a failover.
+        # The health check records the primary in the annotation `SEEN_PRIMARY` to detect failovers.
+        # Clear the recorded primary, so that a deliberate switch by this run is not mistaken for a failover.
         annotations[SEEN_PRIMARY] = None
     # The patch is conditional on the resourceVersion, so only one of two concurrent runs gets the lock.
     try:
@@ -76,9 +77,9 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
 
 
 def release(kube: Kube, cluster: str, workflow: str) -> None:
-    """Release a workflow's lock, if it holds one, and remove its journal entry.
+    """Release a workflow's cluster lock, if the workflow holds one.
 
-    The annotation is removed last, because it keeps other runs from starting.
+    The journal entry is removed before the annotation, because the annotation is what keeps other runs from starting.
 
     Raises:
         Temporary: Every attempt conflicted with a concurrent update.

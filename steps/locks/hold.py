@@ -37,7 +37,7 @@ class HeldLock:
         self.kept = True
 
     def save(self, state: Mapping[str, Any]) -> None:
-        """Add values to the state in the lock, where a retry or a rollback can read them."""
+        """Add values to the state that is stored in the cluster lock, so that a retry or a rollback can read them."""
         self.lock = replace(self.lock, previous_state={**self.lock.previous_state, **state})
         _acquire(self._kube, self._cluster, self.lock)
 
@@ -89,7 +89,7 @@ def hold_lock(
 
 
 def interrupted_run(cluster: Object, workflow: str, runbook: str) -> ClusterLock | None:
-    """Return the lock that an earlier attempt of this workflow and runbook left on an InnoDBCluster, or None."""
+    """Return the cluster's lock if an earlier attempt of this workflow and runbook left it behind, or else None."""
     lock = cluster_lock.read_annotation(cluster)
     return lock if lock is not None and (lock.workflow, lock.fault) == (workflow, runbook) else None
 

@@ -33,7 +33,7 @@ class Entry:
 
 
 def add(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    """Add a workflow's entry, replacing the entry of an earlier attempt.
+    """Add a workflow's entry to the lock journal, replacing the entry of an earlier attempt.
 
     Raises:
         BadParameters: The journal ConfigMap does not exist.
@@ -48,7 +48,7 @@ def add(kube: Kube, cluster: str, lock: ClusterLock) -> None:
 
 
 def remove(kube: Kube, workflow: str) -> None:
-    """Remove a workflow's entry if it exists."""
+    """Remove a workflow's entry from the lock journal, if it has one."""
     _change(kube, workflow, None)
 
 
@@ -57,7 +57,7 @@ def find(kube: Kube, workflow: str) -> Entry | None:
 
 
 def entries(kube: Kube) -> list[Entry]:
-    """Return all entries, sorted by workflow name."""
+    """Return all entries of the lock journal, sorted by workflow name."""
     config_map = kube.find("configmaps", JOURNAL_CONFIGMAP) or {}
     return [_entry(key, str(text)) for key, text in sorted((config_map.get("data") or {}).items())]
 
@@ -65,14 +65,14 @@ def entries(kube: Kube) -> list[Entry]:
 def _entry(workflow: str, text: str) -> Entry:
     try:
         values = json.loads(text)
-        # Take the workflow name from the key, so that a manually edited entry can still be removed.
+        # Take the workflow name from the ConfigMap key, so that an entry with an edited value can still be removed.
         return Entry(str(values.get("cluster", "")), replace(from_values(values), workflow=workflow))
     except (ValueError, TypeError, AttributeError):
         return Entry("", ClusterLock(workflow, "", ""))
 
 
 def _change(kube: Kube, workflow: str, text: str | None) -> bool:
-    """Set or remove one key with a conditional patch. Return False if the journal ConfigMap does not exist."""
+    """Set a workflow's journal entry, or remove it if `text` is None. Return False if the ConfigMap does not exist."""
 
     def change() -> bool:
         config_map = kube.find("configmaps", JOURNAL_CONFIGMAP)

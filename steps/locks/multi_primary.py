@@ -86,7 +86,7 @@ def read(cluster: Object) -> MultiPrimaryMode | None:
 
 
 def write(kube: Kube, cluster: str, mode: MultiPrimaryMode) -> None:
-    """Write or replace the annotation.
+    """Write or replace the annotation that records a cluster's multi-primary mode.
 
     Raises:
         Refused: A run holds the cluster lock.
@@ -98,14 +98,14 @@ def write(kube: Kube, cluster: str, mode: MultiPrimaryMode) -> None:
         lock = read_annotation(resource)
         if lock is not None:
             raise Refused(held_message(cluster, lock))
-        # The patch is conditional, so it fails if another run has acquired the lock since the read.
+        # The patch fails if another run has locked the cluster since it was read, because the resourceVersion changes.
         _patch(kube, resource, json.dumps(asdict(mode), sort_keys=True))
 
     retry_on_conflict(change, f"Annotation {ANNOTATION} of cluster {cluster} could not be written")
 
 
 def remove(kube: Kube, cluster: str) -> None:
-    """Remove the annotation if it exists. Raise Temporary if every attempt conflicts with a concurrent update."""
+    """Remove a cluster's multi-primary annotation, if any. Raise Temporary if every attempt hits an update conflict."""
 
     def change() -> None:
         resource = kube.find("innodbclusters", cluster)

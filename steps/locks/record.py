@@ -1,4 +1,4 @@
-"""The stored form of a cluster lock, shared by the annotation and the journal."""
+"""The JSON form of a cluster lock, which is stored both in the cluster's annotation and in the journal ConfigMap."""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ from steps.mysql.option_file import settings_of
 EXTRA_KEY = "99-extra.cnf"
 """The ConfigMap key under which the operator stores ``spec.mycnf``."""
 MAIN_SUFFIX = ".cnf.in"
-"""Suffix of the ConfigMap key that contains the operator's my.cnf template, which sets `local_infile`."""
+"""Suffix of the ConfigMap key for the operator's my.cnf template. That template sets `local_infile`."""
 
 
 @dataclass(frozen=True)
@@ -71,7 +71,7 @@ def write(kube: Kube, cluster: str, files: StoredConfig, previous: Sequence[Stor
 
     Args:
         files: The new settings.
-        previous: The settings that may be overwritten. Any other content is a concurrent change and is kept.
+        previous: The values that the caller expects to replace. Any other stored value is not overwritten.
 
     Raises:
         Refused: Another client has changed the settings.

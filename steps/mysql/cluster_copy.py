@@ -31,7 +31,7 @@ def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
     """Return the source's spec adapted to the cluster `name`, and the paths of the omitted fields."""
     spec = copy.deepcopy(source.spec)
     omitted = [*source.omitted, *_drop_incomplete(spec, source.omitted)]
-    # Do not reuse the source's default service account. The operator creates one for each cluster.
+    # Do not reuse the source cluster's default service account, because the operator creates one per cluster.
     if spec.get("serviceAccountName") == f"{source.name}-sidecar-sa":
         del spec["serviceAccountName"]
     for field in _BOUND_VOLUME:
@@ -60,7 +60,7 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
     """
     resource = new_cluster(name, request)
     plain, spec = resource["spec"], spec_for(source, name)[0]
-    spec.pop("version", None)  # The backup determines the version.
+    spec.pop("version", None)  # The copy's MySQL version comes from the backup, not from the source cluster's spec.
     spec.update({key: plain[key] for key in ("secretName", "instances", "version") if key in plain})
     spec.setdefault("tlsUseSelfSigned", False)
     spec.setdefault("podSpec", plain["podSpec"])
@@ -81,9 +81,9 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
 
 
 def lacking(source: SourceSpec, plain: Object) -> list[str]:
-    """Return the parts of the source's spec that are missing from the InnoDBCluster `plain`.
+    """Return the parts of the source cluster's spec that are missing from the InnoDBCluster `plain`.
 
-    Parts that `copy_of` would not copy either are ignored.
+    Parts that `copy_of` never copies, such as the version, are not reported.
     """
     spec, actual = spec_for(source, plain["metadata"]["name"])[0], plain["spec"]
     for field in ("version", "imagePullPolicy", "tlsCASecretName", "tlsSecretName"):
@@ -130,7 +130,8 @@ def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str
         for field in ("containers", "initContainers"):
             for container in list(lookup(pod, field) or ()):
                 path = f"{prefix}.{field}[{container.get('name')}]"
-                # Drop a custom container that lost values, because it could crash and keep the pod from becoming ready.
+                # Drop a custom container if some of its values were omitted.
+                # An incomplete container could crash and keep the pod from becoming ready.
                 if container.get("name") not in _OPERATOR_CONTAINERS and is_incomplete(path):
                     lookup(pod, field).remove(container)
                     dropped.append(path)
@@ -145,7 +146,7 @@ def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str
 
 
 def _rename_labels(spec: dict[str, Any], old: str, new: str) -> None:
-    """Update labels and selectors that refer to the source cluster. Selectors for other pods are unchanged."""
+    """Replace the source cluster's name with the new cluster's name in labels and label selectors."""
     renamed = {(CLUSTER_LABEL, old): new}
     for suffix in ("", "-mysql-server", "-router"):
         renamed["app.kubernetes.io/instance", f"mysql-innodbcluster-{old}{suffix}"] = (

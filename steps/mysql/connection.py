@@ -171,7 +171,7 @@ def close(connection: Any) -> None:
 
 
 def refuses_statement(error: Any) -> bool:
-    """Return whether a server error concerns only the failed statement, so that other statements may succeed."""
+    """Return whether an error is specific to the failed statement, so that other statements may still succeed."""
     errno = int(getattr(error, "errno", 0) or 0)
     return errno > 0 and errno not in _UNAVAILABLE | _DISK_FULL | _DENIED | {NOT_VERIFIED}
 

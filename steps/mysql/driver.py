@@ -85,7 +85,7 @@ class _VerifyingSocket(MySQLTCPSocket):
             )
 
     def rejection(self, problem: str) -> InterfaceError:
-        """Log and return the error for a peer that cannot be verified."""
+        """Log and return the error for a server or Router whose identity cannot be verified."""
         peer, field = ("Router", "router.tlsSecretName") if self._is_router else ("server", "tlsSecretName")
         message = (
             f"{SETTING} is on, and the {peer} at {self.address} {problem}. Check the certificate in the Secret that "
@@ -97,7 +97,11 @@ class _VerifyingSocket(MySQLTCPSocket):
 
 @functools.cache
 def _log_once(message: str) -> None:
-    """Log a rejected certificate. Callers that poll or measure treat it as an ordinary connection failure and retry."""
+    """Log a rejected certificate, once per message.
+
+    Without this log line the cause would be hidden, because polling loops and test clients treat the rejection as an
+    ordinary connection failure and retry.
+    """
     log("certificate-rejected", message=message)
 
 
@@ -176,7 +180,7 @@ class Connection(MySQLConnection):
             yield count
 
     def raw_rows_end(self, packet: bytes) -> None:
-        """Process the packet that follows the rows, and free the connection for other statements.
+        """Process the final packet of a result set, and free the connection for other statements.
 
         Raises:
             mysql.connector.Error: The server reported an error while it was sending rows.
@@ -192,7 +196,7 @@ class Connection(MySQLConnection):
         return str(self._socket.sock.getsockname()[0])
 
     def send_command(self, command: int, argument: bytes) -> socket.socket:
-        """Send a protocol command that the driver lacks. Return the socket from which to read the response."""
+        """Send a protocol command that the driver has no method for. Return the socket to read the response from."""
         self._send_cmd(command, argument, expect_response=False)
         assert self._socket is not None and self._socket.sock is not None
         return self._socket.sock

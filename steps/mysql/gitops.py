@@ -72,13 +72,13 @@ def _application(metadata: Object) -> str:
     labels = metadata.get("labels") or {}
     if tracking_id := (metadata.get("annotations") or {}).get(_TRACKING_ID):
         name, _, tracked = str(tracking_id).partition(":")
-        # If the tracking ID is for another object, the metadata was only copied, and Argo CD does not manage this one.
+        # A tracking ID that names a different object was merely copied, so Argo CD does not manage this cluster.
         if tracked != f"mysql.oracle.com/InnoDBCluster:{metadata.get('namespace')}/{metadata['name']}":
             return ""
     elif _ARGO_CD_LABEL in labels:
         name = labels[_ARGO_CD_LABEL]
     else:
-        # Helm charts also set the instance label, so trust it only if Argo CD is listed in `managedFields`.
+        # Helm charts also set the label app.kubernetes.io/instance. Use it only if `managedFields` lists Argo CD.
         writers = {entry.get("manager") for entry in metadata.get("managedFields") or []}
         name = labels.get(_INSTANCE_LABEL, "") if writers & _ARGO_CD_FIELD_MANAGERS else ""
     return name.replace("_", "/")  # An Application outside Argo CD's namespace is tracked as NAMESPACE_NAME.
@@ -120,7 +120,8 @@ def chart_values(spec: Mapping[str, Any]) -> dict[str, Any]:
     """Translate fields of an InnoDBCluster spec to values for Oracle's Helm chart mysql-innodbcluster (2.2.2)."""
     values = {
         "serverInstances": spec.get("instances"),
-        # Use `routerInstances`, because the chart rejects a conflicting `router.instances`. The chart also rejects 0.
+        # Set `routerInstances` rather than `router.instances`, because the chart fails if the two disagree.
+        # Omit a count of 0, which the chart rejects.
         "routerInstances": (spec.get("router") or {}).get("instances") or None,
         "serverVersion": spec.get("version"),
         "serverConfig": {"mycnf": spec["mycnf"]} if "mycnf" in spec else None,

@@ -25,10 +25,13 @@ SCRATCH_LABEL = "tiphys.dev/scratch"
 """Label of a temporary cluster. Its value is the name of the workflow that created the cluster and will delete it."""
 
 CREATED_BY_ANNOTATION = "tiphys.dev/created-by"
-"""Annotation that a restore step sets to its workflow's name, so that deploy-cluster knows the cluster is new."""
+"""Annotation that names the workflow whose restore step created the cluster.
+
+If deploy-cluster runs later in the same workflow, it treats the existing cluster as new.
+"""
 
 KEEP = "keep"
-"""Option value that leaves the label of an existing cluster unchanged."""
+"""Value of a deploy-cluster option that leaves the corresponding label of an existing cluster unchanged."""
 
 SETTINGS = Text(
     "a list of server settings", "A-Za-z0-9_=.,:;/*+# -", 2000, first="A-Za-z#", form="settings", example=EXAMPLE
@@ -65,7 +68,7 @@ class ClusterRequest:
 
     @property
     def labels(self) -> dict[str, str]:
-        """The requested labels, except those set to "keep"."""
+        """The labels to set on the InnoDBCluster. Options with the value "keep" set no label."""
         pairs = {
             ENVIRONMENT_LABEL: self.environment,
             DRILLS_LABEL: self.drills,
@@ -140,7 +143,10 @@ def version_for(server: str) -> str:
 
 
 def release_of(version: str, *in_use: str) -> str:
-    """Resolve a series such as 9.7 to the tested release, or to a newer release of that series in `in_use`."""
+    """Resolve a MySQL series such as 9.7 to the release that the runbooks are tested with.
+
+    If `in_use` contains a newer release of the same series, that release is returned instead.
+    """
     if version not in RELEASES:
         return version
     releases = [release for release in map(version_for, in_use) if release.startswith(f"{version}.")]
@@ -174,7 +180,7 @@ def new_cluster(cluster: str, request: ClusterRequest) -> Object:
 
 
 def drills_of(cluster: Object) -> str:
-    """Return "allowed" if the cluster's label allows drills, and "forbidden" otherwise."""
+    """Return "allowed" if the cluster is labelled as allowing drills, and "forbidden" otherwise."""
     allowed = (cluster["metadata"].get("labels") or {}).get(DRILLS_LABEL) == "allowed"
     return "allowed" if allowed else "forbidden"
 

@@ -19,13 +19,13 @@ DENIED = (1045, 1130, 1698)
 """MySQL errors for a denied login: wrong password, no account for this host, and denied without a password."""
 
 CHANNEL = "tiphys_old_volumes"
-"""Name used for both the replication channel that copies missing transactions and the replication account."""
+"""Name of the replication channel that copies missing transactions, and of the account that the channel uses."""
 
 COPIER_LENGTH = 32
 """Maximum password length that CHANGE REPLICATION SOURCE TO accepts. The administrator's password may exceed it."""
 
 COPY_SECONDS = 30
-"""Duration of one attempt to copy missing transactions. The next attempt continues where it stopped."""
+"""Duration of one attempt to copy missing transactions. The next attempt resumes where the previous one stopped."""
 
 SCRIPT_SECONDS = 60.0
 """Total timeout for the statements of one `OldServer.run` call."""
@@ -71,7 +71,7 @@ class OldServer:
             Temporary: The server does not respond, or a statement failed.
         """
         # Clear `sql_mode`, so that string literals are parsed the same way on every server.
-        # Standard input stays open, so \q is needed to exit the client.
+        # The client's standard input is never closed, so the script must end with \q to make the client exit.
         # The 9.7 client needs `--commands` to accept \q. The `loose-` prefix makes older clients ignore that option.
         script = "".join(f"{statement};\n" for statement in ("SET SESSION sql_mode = ''", *statements)) + "\\q\n"
         command = ["mysql", f"--user={USER}", "--batch", "--skip-column-names", "--loose-commands"]
@@ -116,7 +116,8 @@ class OldServer:
     def let_operator_in(self, operator: Credentials, *, starts_group: bool) -> None:
         """Prepare the server so that the operator can add it to a new cluster.
 
-        The operator's password is set last, because the operator starts as soon as it can log in.
+        The operator's password is set last, because the operator starts to configure the server as soon as it can log
+        in.
 
         Args:
             operator: Credentials of the operator's account.
@@ -124,8 +125,8 @@ class OldServer:
         """
         self._stop_copying()  # A killed run may have left the replication channel behind.
         self.run(*_UNLOGGED, _DROP_COPIER)
-        # A member with an empty volume replays the whole binary log, which recreates the old cluster metadata.
-        # Write the DROP to the first server's binary log, so that members that replay the log drop the metadata too.
+        # A member with an empty volume replays the whole binary log, and so would recreate the old cluster's metadata.
+        # Log the DROP SCHEMA on the server that bootstraps the group, so that new members replay the DROP too.
         logged = f"SET sql_log_bin = {int(starts_group)}"
         self.run(*_UNLOGGED, logged, f"DROP SCHEMA IF EXISTS {METADATA}")
         self.set_password(operator)

@@ -64,14 +64,14 @@ def _claims(kube: Kube, cluster: str, servers: int) -> list[Object]:
 
 
 def newest(missing: MissingTransactions, pods: Sequence[str]) -> str:
-    """Return the first server that has every other server's transactions, or an empty string if there is none."""
+    """Return a server that has every transaction that any other server has, or an empty string if there is none."""
     return next((pod for pod in pods if not any(missing.get((pod, other)) for other in pods)), "")
 
 
 def refusal(
     missing: MissingTransactions, source: str, overwritten: Sequence[str], namespace: str, why: str = ""
 ) -> Refused:
-    """Return the error that refuses a deployment because cloning one server would destroy transactions on others.
+    """Return the error for a deployment that would lose transactions by overwriting servers with a clone.
 
     Args:
         source: The server that the operator would clone.
@@ -104,7 +104,7 @@ class OldVolumes:
     Attributes:
         pods: Pods of the servers that have old volumes.
         adopted: Pods on which the operator has been granted access to MySQL.
-        not_copied: Pods that failed to copy their missing transactions. The operator clones them instead.
+        not_copied: Pods that failed to copy their missing transactions. The operator overwrites them with a clone.
     """
 
     kube: Kube
@@ -160,14 +160,15 @@ class OldVolumes:
             return f"waiting for the initial configuration of {', '.join(empty)}"
         missing = compare(servers[first], {pod: gtids for pod, (gtids, _) in states.items()})
         if group or first not in refusing:
-            # If the group is running or starts on a new volume, refuse old volumes that have transactions it lacks.
+            # The group is already running, or is about to be bootstrapped on a new volume.
+            # Refuse the deployment if an old volume has transactions that the group lacks.
             sources = group or [first]
             if ahead := [pod for pod in refusing if all(missing[source, pod] for source in sources)]:
                 raise refusal(missing, sources[0], ahead, self.kube.namespace)
         elif progress := self._copy_missing(servers, missing, [first, *(pod for pod in logins if pod != first)]):
             return progress
         for pod in sorted(refusing, key=lambda pod: pod == first):
-            # Reset the administrator's password if its Secret was recreated along with the cluster.
+            # If the server rejects the administrator's password, set it to the one in the new cluster's Secret.
             if servers[pod].accepts_login(self.root) is False:
                 servers[pod].set_password(self.root)
             servers[pod].let_operator_in(operator, starts_group=pod == first and not group)
@@ -176,7 +177,7 @@ class OldVolumes:
         return "waiting for the operator's next attempt, due within 30 s"
 
     def _copy_missing(self, servers: Mapping[str, OldServer], missing: MissingTransactions, pods: Sequence[str]) -> str:
-        """Replicate missing transactions from the most up-to-date server, and describe the copies still in progress.
+        """Copy missing transactions from the most up-to-date server to the other servers, and describe the progress.
 
         When a cluster is deleted, its servers stop at different times. Those that stop last keep accepting writes, so
         their volumes can have transactions that the other volumes lack.

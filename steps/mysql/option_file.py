@@ -13,7 +13,7 @@ _COMMENT = re.compile(r"""('[^']*'|"[^"]*")|#.*""")
 _COMBINED_MODES = frozenset({"ansi", "traditional"})
 """Combination modes of `sql_mode`. The server reports each one along with the individual modes that it implies."""
 _OPTIONS = {"time_zone": "default_time_zone"}
-"""Maps a variable to its name in option files, if that differs. mysqld accepts only the option name in a file."""
+"""Maps a system variable to its option name, if the two differ. An option file must use the option name."""
 _VARIABLES = {option: variable for variable, option in _OPTIONS.items()}
 PLUGIN_VARIABLES = re.compile(
     r"(group_replication|clone|mysqlx|rpl_semi_sync|authentication|connection_control)_.*|.*\..*"
@@ -211,7 +211,7 @@ def has_value(name: str, expected: str, settings: Mapping[str, str]) -> bool:
     if normalized.isdigit() and actual.isdigit() and rounded(name, int(normalized), settings) == int(actual):
         return True
     if name in ("optimizer_switch", "optimizer_trace"):
-        # Compare as a subset, because an option file may set only some flags while the server lists all of them.
+        # The server lists every flag, so compare only the flags that the option file sets.
         return set(_words(expected)) <= set(_words(actual))
     if name == "sql_mode" and _COMBINED_MODES & set(_words(expected)):
         return set(_words(expected)) <= set(_words(actual))

@@ -37,7 +37,7 @@ from steps.mysql.waiting import OPERATOR_SECONDS, ClusterSnapshot, read_cluster,
 from steps.polling import now, poll
 
 UNRECOVERABLE_SECONDS = 20.0
-"""Seconds that a pod must stay unrecoverable before the restart fails, so that a brief registry outage is tolerated."""
+"""Seconds to wait before giving up on a pod that seems unrecoverable. This tolerates a brief image registry outage."""
 NOT_LOWEST_VERSION = "not the lowest version in the group"
 NEWER_PRIMARY_REFUSALS = (NOT_LOWEST_VERSION, "version that is greater than the one of some of the members")
 """Fragments of the errors that MySQL returns if the new primary runs a newer version than another member.
@@ -79,7 +79,7 @@ class RestartEvent:
     seconds: float = 0.0
 
     def write_log(self) -> None:
-        """Log a restart event. Switches are logged by `move_primary`."""
+        """Log the event if it is about a restart. Primary switches are logged by `move_primary` instead."""
         if self.kind == "restarting":
             log("member-restart-started", pod=self.pod, role=self.previous, number=f"{self.number}/{self.total}")
         if self.kind == "restarted":
@@ -154,7 +154,7 @@ class _RollingRestart:
             if not remaining:
                 return
             primary = snapshot.topology.primary
-            assert primary is not None  # The wait for a stable group ends only when there is a primary.
+            assert primary is not None  # `_wait_until_stable` returns only if the group has a primary.
             self._first_primary = self._first_primary or primary.pod
             if set(remaining) == {primary.pod} and snapshot.topology.secondaries and not self._group_elects:
                 self._switch(snapshot.topology, remaining)
@@ -169,7 +169,10 @@ class _RollingRestart:
             )
 
     def _record_identities(self, snapshot: ClusterSnapshot) -> None:
-        """Record each server's pod UID or container ID to detect its restart. IDs from the caller take precedence."""
+        """Record each server's pod UID or container ID, so that a changed ID reveals a restart.
+
+        IDs that the caller passed in `original_identities` are not overwritten.
+        """
         instances = {
             server.pod: server
             for server in map(server_instance, snapshot.servers)
@@ -185,7 +188,7 @@ class _RollingRestart:
     def _wait_until_stable(self, number: int) -> ClusterSnapshot:
         """Wait until it is safe to stop a server.
 
-        A resumed run also waits for the member that the interrupted attempt stopped.
+        If an interrupted attempt stopped a member, the resumed run also waits for that member to rejoin.
         """
         snapshot = read_cluster(self._kube, self._cluster, self._credentials)
         self._check_may_continue(snapshot)
@@ -246,7 +249,8 @@ class _RollingRestart:
         except StepError as error:
             if not any(refusal in str(error) for refusal in NEWER_PRIMARY_REFUSALS):
                 raise
-            # MySQL refuses to promote a member with a newer version, so restart the primary without a switchover.
+            # MySQL refuses to promote a member that runs a newer version than the primary.
+            # Restart the primary without a switchover instead.
             # The group elects a new primary as soon as the old one has shut down cleanly.
             log("primary-switch-failed", pod=new_primary, was=old_primary, why=str(error))
             self._group_elects = True
@@ -325,7 +329,7 @@ class _RollingRestart:
         # The deadline applies only while a disruption budget blocks the eviction. Conflicts are retried indefinitely.
         for attempt, _ in enumerate(poll(math.inf, interval=EVICTION_RETRY_SECONDS)):
             if attempt:
-                # Check the group before each retry, because a budget may allow evictions while a member is still down.
+                # Check the group again, because a disruption budget may allow an eviction while a member is down.
                 self._wait_until_stable(number)
             try:
                 self._kube.evict(server.pod, uid=server.uid)
@@ -360,7 +364,7 @@ class _RollingRestart:
     def _shut_down(self, server: ServerInstance, topology: Topology) -> None:
         """Shut down mysqld cleanly. Its container restarts, because StatefulSet pods have restartPolicy Always."""
         member = topology.member_in_pod(server.pod)
-        assert member is not None  # The group was checked to be stable, so every pod has a member.
+        assert member is not None  # The group is known to be stable, so every server pod runs a member.
         with session(member.address, SERVER_PORT, self._credentials, what=f"server {server.pod}") as connection:
             query(connection, "SHUTDOWN")
 

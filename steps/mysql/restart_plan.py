@@ -65,7 +65,7 @@ def server_instance(pod: Object) -> ServerInstance:
         pod=name_of(pod),
         uid=str(meta.get("uid") or ""),
         created=str(meta.get("creationTimestamp") or ""),
-        # Ignore the ID unless the container is running, because the status keeps the ID of a terminated container.
+        # Use the container ID only while the container runs, because the pod status keeps the ID after it exits.
         container=str(server.get("containerID") or "") if running else "",
         started=str(running.get("startedAt") or ""),
         grace_seconds=30 if grace is None else int(grace),
@@ -105,8 +105,8 @@ class RestartOptions:
     Attributes:
         since: Members that started at or after this time are skipped. None restarts all members.
         member_seconds: Timeout for one member to stop, rejoin and catch up. 0 derives it from the pod's grace period.
-        original_identities: Pod UID or container ID of each server at the start of the run, by pod name. A listed
-            server is considered restarted once that ID has changed, regardless of `since`.
+        original_identities: Pod UID or container ID of each server at the start of the run, by pod name. A server
+            in this mapping is considered restarted once its ID has changed, regardless of `since`.
         allow_outage: Allow a restart in a cluster that has too few servers to keep its quorum.
     """
 
@@ -170,7 +170,7 @@ def too_few_servers(servers: int) -> list[str]:
 
 
 def outage_notice(pod: str) -> str:
-    """Return the line of the plan that warns about downtime in a single-server cluster."""
+    """Return the warning that restarting a single-server cluster causes downtime, as a line for the plan."""
     return f"take the database down until {pod}, its only server, has restarted"
 
 

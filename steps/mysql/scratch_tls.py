@@ -37,7 +37,10 @@ def _cluster_domains() -> set[str]:
 
 
 def issue(subject: str, names: list[str]) -> dict[str, str]:
-    """Return a new CA and a certificate for the DNS `names`, as the keys of a Secret. The CA's key is discarded."""
+    """Return Secret data with a new CA certificate and a server certificate for the DNS `names`.
+
+    The CA's private key is discarded.
+    """
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import rsa

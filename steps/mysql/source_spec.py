@@ -1,4 +1,4 @@
-"""The spec of an InnoDBCluster that is copied to create another cluster, and the format in which backups store it."""
+"""Captures a source cluster's spec, so that it can be stored in a backup and copied to a new cluster."""
 
 from __future__ import annotations
 
@@ -21,10 +21,13 @@ FIELDS: dict[str, type] = {
     **dict.fromkeys(("datadirVolumeClaimTemplate", "datadirPermissions", "podSpec", "podAnnotations"), dict),
     **dict.fromkeys(("podLabels", "keyring", "router", "service", "metrics", "logs"), dict),
 }
-"""The spec fields that can be copied, with their types. All others are dropped, including fields of newer operators."""
+"""The InnoDBCluster spec fields that can be copied, with their types.
+
+All other fields are dropped, including any that a future operator version adds.
+"""
 
 _NEVER_MISSED = ("secretName", "initDB", "baseServerId")
-"""Fields that are dropped without being reported, because each cluster needs its own values for them."""
+"""Spec fields that are silently left out of a copy, because each cluster needs its own values for them."""
 
 _OBJECTS = re.compile(
     r"(router\.)?(podSpec|podLabels|podAnnotations)|(router\.)?podSpec\.(containers|initContainers|volumes)\[\]"
@@ -91,7 +94,7 @@ class SourceSpec:
 
     @classmethod
     def parse(cls, document: Any, backup: str) -> SourceSpec:
-        """Parse the stored form. Raise BadParameters if it is malformed."""
+        """Parse the spec that is stored in a backup. Raise BadParameters if it is malformed."""
         if problem := next(_problems(document), ""):
             raise BadParameters(
                 f"The InnoDBCluster spec in backup {backup} is damaged: {problem} has an invalid value. Use a "
@@ -125,7 +128,7 @@ def walk(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
 
 
 def _problems(document: Any) -> Iterator[str]:
-    """Yield the paths of the invalid values in a stored spec."""
+    """Yield the path of each invalid value in a spec that was read from a backup."""
     if not isinstance(lookup(document, "spec"), dict):
         yield "spec"
         return

@@ -10,7 +10,7 @@ from steps.mysql import option_file
 _PUBLIC_VARIABLE = re.compile(
     r"TZ|LANG|LC_\w+|MALLOC_\w+|LD_PRELOAD|GOMAXPROCS|GOMEMLIMIT|(\w+_)?(LOG_LEVEL|PORT|REGION)"
 )
-"""Environment variables whose inline values are kept. Any other variable may hold a password."""
+"""Environment variables that are known not to be secret. The inline values of all other variables are removed."""
 _FREE_TEXT = ("command", "args", "httpHeaders", "rawConfig")
 """Fields that are always removed, because passwords in them cannot be detected."""
 _INDIVISIBLE = ("livenessProbe", "readinessProbe", "startupProbe", "lifecycle", "options", "bootstrapOptions")

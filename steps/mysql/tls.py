@@ -15,7 +15,7 @@ from steps.kube.client import Kube, Object
 from steps.kube.errors import NotFound
 
 SETTING, VARIABLE = "mysql-tls-verify", "TIPHYS_MYSQL_TLS_VERIFY"
-"""The key in the ConfigMap tiphys-settings, and the environment variable that passes it to the steps."""
+"""The setting for certificate verification: its key in the ConfigMap tiphys-settings, and its environment variable."""
 
 NOT_VERIFIED = 2026
 """The client error CR_SSL_CONNECTION_ERROR, which is raised if a certificate cannot be verified."""
@@ -78,9 +78,9 @@ def service_name(cluster: Object, namespace: str) -> str:
 
 
 def trust_for(kube: Kube, cluster: Object) -> Trust | None:
-    """Return the requirements for a cluster's certificates, or None if the setting is off.
+    """Return the requirements for a cluster's certificates, or None if `mysql-tls-verify` is off.
 
-    The InnoDBCluster need not exist yet, so a step can call this before it creates one.
+    The InnoDBCluster does not have to exist yet, so a step can call this before it creates the cluster.
 
     Raises:
         Refused: The cluster uses self-signed certificates, or its CA is missing or invalid.
@@ -116,7 +116,7 @@ def trust_for(kube: Kube, cluster: Object) -> Trust | None:
 def verifying_context(authority: str) -> ssl.SSLContext:
     """Return the shared TLS context that trusts these PEM certificates and none of the system's."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # Steps connect by IP address, so the built-in host name check would fail. `Trust.names_a_server` replaces it.
+    # Steps connect by IP address, so the built-in host name check would fail. Use `Trust.names_a_server` instead.
     context.check_hostname = False
     # Accept an intermediate CA as the trust anchor, because the cluster's CA is not necessarily a root CA.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

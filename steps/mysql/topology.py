@@ -182,7 +182,7 @@ def majority_topology(
     if not majorities:
         return Topology(cluster, expected, views=views, unreachable=unreachable)
     # Two groups can each have a majority, for example if a server bootstrapped its own group.
-    # Use the larger group. If both are the same size, report that there is no majority.
+    # Use the larger of the two groups. If they are the same size, report that there is no majority.
     majorities.sort(key=lambda pair: len(pair[0]), reverse=True)
     if len(majorities) > 1 and len(majorities[0][0]) == len(majorities[1][0]):
         return Topology(cluster, expected, views=views, unreachable=unreachable)
@@ -204,7 +204,10 @@ def majority_topology(
 
 
 def _elected(holders: list[View], size: int) -> str:
-    """Return the ID that more than half of `size` members report as the only ONLINE primary, or an empty string."""
+    """Return the server UUID of the primary that most members agree on, or an empty string.
+
+    More than half of the group's `size` members must report that server as the only ONLINE primary.
+    """
     votes: dict[str, int] = {}
     for view in holders:
         primaries = [member.id for member in view.group if member.role == "PRIMARY" and member.state == "ONLINE"]

@@ -18,7 +18,7 @@ OPERATOR_SECONDS = 120.0
 """Time to wait for the operator to finish setting up servers. After an error, the operator retries 60 s later."""
 
 METADATA_SECONDS = 10.0
-"""Seconds to retry reading the cluster metadata, which fails while the primary is being switched."""
+"""Seconds to keep retrying a read of the cluster metadata. Such reads fail while the primary is being switched."""
 
 FAILOVER_SECONDS = 45.0
 """Time to wait for a group to detect a failed primary and elect a new one.
@@ -96,7 +96,7 @@ def read_cluster(kube: Kube, cluster: str, credentials: Credentials) -> ClusterS
 
 
 def missing_primary(topology: Topology) -> str:
-    """Describe the failover in progress. Return "" if there is none, or if the group cannot elect a primary."""
+    """Describe the failover in progress. Return "" if there is no failover, or if the group cannot elect a primary."""
     if topology.primary is not None:
         error = topology.unreachable.get(topology.primary.pod)
         return f"primary {topology.primary.pod} does not respond: {error}" if error else ""
@@ -109,12 +109,12 @@ def missing_primary(topology: Topology) -> str:
 def read_settled_cluster(
     kube: Kube, cluster: str, credentials: Credentials, *, seconds: float = OPERATOR_SECONDS
 ) -> ClusterSnapshot:
-    """Read a cluster after any failover has ended and the operator has finished setting up its servers.
+    """Wait until no failover is in progress and the operator has set up all servers, then return a snapshot.
 
     Call this before switching the primary or stopping a server.
 
     Args:
-        seconds: Maximum wait. After that, `pending` and `topology` of the result show what is unfinished.
+        seconds: Maximum wait. A timeout is not an error, so check the snapshot's `pending` and `topology`.
     """
     logged: list[str] = []
     attempts = poll(seconds, interval=0.5)

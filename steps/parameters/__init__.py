@@ -67,7 +67,7 @@ class Text(click.ParamType[str]):
 
     @property
     def expected(self) -> str:
-        """The accepted values in words, with an example if there is one."""
+        """A description of the accepted values, with an example if there is one."""
         example = f", for example {self.example}" if self.example else ""
         return f"at most {self.max_length} characters ({describe_characters(self.alphabet)}){example}"
 
@@ -189,7 +189,8 @@ def describe(option: click.Option) -> Parameter:
         case other if other is click.FLOAT:
             kind = "number"
     if enum and not option.required and option.default is None:
-        enum = ("", *enum)  # Allow the empty default, because Argo rejects a default that is not in the enum.
+        # Add the empty string to the enum, because Argo rejects a default that is not one of the enum's values.
+        enum = ("", *enum)
     name = max(option.opts, key=len).removeprefix("--")
     default = None if option.required else as_text(option.default)
     return Parameter(name, option.help or "", default, enum, kind, minimum, maximum, text)

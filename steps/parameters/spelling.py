@@ -1,4 +1,4 @@
-"""Normalization of typed parameter values, and error messages for ambiguous ones.
+"""Normalization of the parameter values that users enter, and error messages for ambiguous values.
 
 `sensors/normalize.lua` and `sensors/filter.lua` implement the same rules for webhooks. One test checks both
 implementations against the same cases.
@@ -24,7 +24,7 @@ EXAMPLES = {
     "time": "2026-12-18T10:00:00Z",
     "version": "9.7.4",
 }
-"""An example value for each kind of normalization, shown in error messages."""
+"""An example of a valid value for each form (such as a duration or a size), shown in error messages."""
 
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 _TIME_UNIT = r"s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?"

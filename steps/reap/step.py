@@ -75,7 +75,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     from steps.verify_backup import scratch_cluster
 
     deadline = polling.now() + undo.PRIMARY_TIMEOUT
-    # List clusters before workflows, so that the workflow list includes every lock holder.
+    # List the clusters before the workflows, so that a run that has just locked a cluster is in the workflow list.
     clusters = kube.all("innodbclusters")
     cordons = [(node, _lock_of_node(note)) for node, note in _visible_cordons(kube)]
     entries = journal.entries(kube)
@@ -108,7 +108,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
             stop_drills.stop(kube, run)
             count += 1
     # Remove stale cordons and NetworkPolicies even if no cluster lock refers to them.
-    # A terminated drill may have cordoned a node after its rollback ran, or its cluster may have been deleted.
+    # A terminated drill may have cordoned a node after the rollback ran, or the drill's cluster may have been deleted.
     for node, note in cordons:
         if note.workflow in stale:
             with errors.collect(node=node, workflow=note.workflow):
@@ -138,14 +138,14 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                 count += 1
             if not scratch_cluster.is_scratch(cluster):  # Skip scratch clusters, because drills never run on them.
                 count += clear_ledger(kube, cluster, max(0.0, deadline - polling.now()) if is_locked else 0.0)
-    # Also consult the journal, which lists scratch clusters that were deleted but still have volumes.
+    # A deleted scratch cluster may have left volumes behind. The journal of lock holders still lists such a cluster.
     scratch = dict(scratch_cluster.orphans(clusters, phases, OVER))
     for entry in entries:
         if entry.lock.fault == scratch_cluster.NAME:
             if entry.lock.workflow in stale:
                 scratch[entry.cluster] = entry.lock.workflow
             continue
-        # Roll back stale journal entries whose cluster or lock is gone. The other entries were handled above.
+        # A journal entry outlives a deleted cluster or lock. Roll back the stale entries that are still left.
         if entry.lock.workflow in stale and entry.lock.workflow not in {item.workflow for item in slow.values()}:
             with errors.collect(cluster=entry.cluster, workflow=entry.lock.workflow, fault=entry.lock.fault):
                 if journal.find(kube, entry.lock.workflow) is not None:
@@ -155,7 +155,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     for cluster, mode in topology_undo.overdue_clusters(clusters, phases, now):
         name = str(cluster["metadata"]["name"])
         with errors.collect(cluster=name, workflow=mode.workflow, what="multi-primary mode"):
-            # Read the mode again, in case a user has switched back or removed the time limit in the meantime.
+            # Read the multi-primary annotation again, in case a user has ended that mode or removed its time limit.
             current_cluster = kube.find("innodbclusters", name)
             if current_cluster is not None and multi_primary.read(current_cluster) == mode:
                 log("leftover-found", cluster=name, workflow=mode.workflow, what="multi-primary mode")
@@ -165,7 +165,8 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
         with errors.collect(cluster=name, workflow=workflow, what="scratch cluster"):
             log("leftover-found", cluster=name, workflow=workflow, what="scratch cluster")
             count += scratch_cluster.remove(kube, name, workflow, seconds=SCRATCH_TIMEOUT)
-            # Remove only the scratch cluster's own journal entry. Another runbook's entry is needed for its rollback.
+            # Remove the workflow's journal entry only if the entry is for the scratch cluster.
+            # An entry that another runbook wrote is still needed to roll that runbook back.
             if (left := journal.find(kube, workflow)) and left.lock.fault == scratch_cluster.NAME:
                 journal.remove(kube, workflow)
     for name, lock in slow.items():
@@ -198,7 +199,8 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
 def _visible_cordons(kube: Kube) -> list[tuple[str, Cordon]]:
     """Return the nodes that this namespace's drills have cordoned.
 
-    Without node permissions the list is empty, and an unfinished drain can be detected only through the journal.
+    The list is empty if the step is not permitted to read nodes. An unfinished drain can then be detected only from the
+    drill's entry in the lock journal.
     """
     from steps.kube import cordon
     from steps.kube.errors import Forbidden
@@ -213,7 +215,7 @@ def _visible_cordons(kube: Kube) -> list[tuple[str, Cordon]]:
 def _delete_letter(kube: Kube, letter: str) -> None:
     from steps.kube.errors import NotFound
 
-    with suppress(NotFound):  # The dead letter may already have been deleted.
+    with suppress(NotFound):  # Another run may already have deleted this ConfigMap.
         kube.delete("configmaps", letter)
 
 
@@ -238,7 +240,7 @@ class ErrorCollector:
 
 
 def _lock_of_node(note: Cordon) -> ClusterLock:
-    """Convert a node's cordon annotation to a lock, so that it can be checked for staleness."""
+    """Convert a node's cordon annotation to a `ClusterLock`, so that the check for stale locks applies to it."""
     from steps.locks.cluster_lock import ClusterLock
 
     return ClusterLock(note.workflow, "", note.since, expires=note.expires)
@@ -288,8 +290,8 @@ def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
     runs = undo.on_primary(kube, cluster, runs_with_rows, seconds)
     if runs is None:
         return 0
-    # A drill locks its cluster before it writes to the ledger.
-    # If the cluster is unlocked after the ledger was read, none of the rows that were read belong to a running drill.
+    # A drill locks its cluster before its test clients write any rows.
+    # If the cluster is unlocked now, the rows that were just read cannot belong to a running drill.
     current_cluster = kube.find("innodbclusters", str(cluster["metadata"]["name"]))
     if current_cluster is None or cluster_lock.read(current_cluster) is not None:
         return 0

@@ -18,7 +18,7 @@ NAME = "rebuild-member"
 
 ERRANT, DIVERGENCE, UNREACHABLE = "errant-transactions", "divergence", "unreachable"
 ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE)
-"""Valid values of the `accept` parameter. Each one permits losing some data that may exist only on the member."""
+"""Valid values of the `accept` parameter. Each one permits losing data that may exist only on the rebuilt member."""
 
 SHOWN_CHARACTERS = 300
 """Maximum length of a GTID set in a message."""
@@ -55,12 +55,12 @@ class Facts:
 
     @property
     def own_errant(self) -> GtidSet:
-        """The member's transactions that the primary lacks."""
+        """The transactions that the member to rebuild has and the primary lacks."""
         return self.errant.get(self.pod, GtidSet())
 
     @property
     def remaining(self) -> list[str]:
-        """Pods of the other members that are ONLINE, respond and are not being deleted."""
+        """Pods of the members that stay available during the rebuild: ONLINE, responding and not being deleted."""
         pods = [member.pod for member in donors(self.topology, self.pod)]
         return [pod for pod in pods if pod in self.topology.views and pod not in self.leaving]
 
@@ -91,7 +91,7 @@ def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = 
 
     Args:
         planned: The errant transactions listed in the plan, or None if there is no plan yet. The `accept` parameter
-            permits discarding only these, not transactions that the member committed after the plan was made.
+            permits discarding only those transactions, not any that the member committed later.
     """
     if reason := _role_refusal(facts):
         return [*facts.obstacles, reason]
@@ -192,7 +192,7 @@ def _quorum_refusals(facts: Facts) -> list[str]:
             f"ONLINE and {majority} are required: {remedy}"
         ]
     # Rebuilding a server that is outside the group does not affect the quorum.
-    # Refuse anyway if most servers are unreachable, since the visible group may be the stale side of a partition.
+    # Still refuse if most servers are unreachable, because they may have newer data than the reachable ones.
     if len(topology.unreachable) >= majority:
         return [
             f"{', '.join(sorted(topology.unreachable))} do not respond and are a majority of the servers, so they may "
@@ -208,7 +208,7 @@ def _instability(member: Member, facts: Facts) -> str:
 
 
 def _donor_refusals(facts: Facts) -> list[str]:
-    """Refuse if any possible donor differs from the primary, because MySQL chooses the donor at random."""
+    """Return refusals if any possible donor differs from the primary, because MySQL picks the donor at random."""
     reasons = [
         f"{pod} could be the donor and would pass on {describe_gtids(gtids)} that the primary lacks: rebuild {pod} "
         "first, or, if several members have such transactions, run STOP GROUP_REPLICATION on each of them first"

@@ -25,7 +25,7 @@ from steps.rebuild_member.survey import held_gtids, missing_on
 
 LOOK_SECONDS = 1.0
 COMPARE_SECONDS = 60.0
-"""Time to wait until the rebuilt member's binary log has a transaction to compare with the primary's.
+"""Time to wait for a transaction in the rebuilt member's binary log that can be compared with the primary.
 
 A cloned server starts with an empty binary log, so at first there may be nothing to compare.
 """
@@ -34,9 +34,9 @@ _INSTANCES_SQL = "SELECT mysql_server_uuid, instance_name, address FROM mysql_in
 
 
 def stale_rows(rows: Iterable[Sequence[str]], member: Member, old_uuid: str) -> list[str]:
-    """Return the UUIDs of the pod's previous servers that are still registered in the cluster metadata.
+    """Return the UUIDs of servers that used to run in the member's pod and are still in the cluster metadata.
 
-    Each of `rows` holds a server's UUID, instance name and address.
+    Each item of `rows` contains a registered server's UUID, instance name and address.
     """
     return sorted(
         uuid
@@ -59,7 +59,7 @@ def wait_for_member(
     def unmet(snapshot: ClusterSnapshot) -> str:
         nonlocal replaced
         if not replaced:
-            # Wait for the next snapshot even if the old claim is gone, because this snapshot may show the old server.
+            # Even if the old claim is gone now, `snapshot` may predate that and show the old server. Poll once more.
             replaced = volume.old_claim(kube, pod, claim_uid) is None
             return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
         if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):

@@ -30,7 +30,10 @@ UID = Text("a UID", "0-9a-f-", 36)
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 
 CHECK_SECONDS = 600
-"""Time allowed for the safety checks. Outside a workflow, the cluster lock expires after this plus the timeout."""
+"""Seconds allowed for the safety checks.
+
+Outside a workflow, the cluster lock expires after this time plus the timeout of the rebuild itself.
+"""
 
 member_option = option(
     "--member", required=True, type=MEMBER, help="Pod of the member to rebuild, or its ordinal, such as 2."
@@ -40,8 +43,8 @@ accept_option = option(
     type=ACCEPT,
     default=None,
     help="Losses to accept, separated by commas. errant-transactions: discard the member's transactions that the "
-    "group lacks. divergence: discard those that differ from the primary's under the same GTID. unreachable: delete "
-    "the data of a member that does not respond, without checking it.",
+    "group lacks. divergence: discard transactions that have the same GTID as on the primary but different content. "
+    "unreachable: delete the data of a member that does not respond, without checking it.",
 )
 
 
@@ -72,7 +75,7 @@ def rebuild_preflight(
     """Check that a member can be rebuilt safely, and show the plan. A dry run ends after this step."""
     accepted = parse_accepted(accept)
     kube = client.connect(namespace)
-    # Fail if the cluster's declaration is unreadable, because it might say that a rebuild needs approval.
+    # Fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable, because it might require approval.
     resource = with_declared(kube, kube.cluster(cluster), strict=True)
     pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
     credentials = root_credentials(kube, resource)

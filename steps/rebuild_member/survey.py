@@ -53,7 +53,7 @@ def read_facts(
             except StepError as error:
                 silence = str(error)
             else:
-                # Do not wait for known errant transactions, because they will never reach the primary.
+                # Do not wait for the primary to receive transactions that are already known to be errant.
                 known = held & (known or GtidSet())
                 errant[pod] = known | missing_on(primary, held - known, credentials)
     return Facts(
@@ -64,16 +64,16 @@ def read_facts(
         claim_deleted=claim is not None and is_terminating(claim),
         leaving=[name_of(server) for server in snapshot.servers if is_terminating(server)],
         obstacles=[*_cluster_refusals(snapshot, pod, workflow), *obstacles],
-        # Keep only the first sentence, because the driver appends advice to its timeout message.
+        # Keep only the error's first sentence, because the driver appends advice to its timeout message.
         silence=" ".join(silence.split()).partition(". ")[0],
         errant=errant,
     )
 
 
 def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Facts:
-    """Compare recent transactions among the possible donors, and between the member and the primary.
+    """Return `facts` with the results of two comparisons of recent transactions.
 
-    Return `facts` with both results added.
+    The possible donors are compared with each other, and the member to rebuild is compared with the primary.
     """
     topology, pod = facts.topology, facts.pod
     primary = topology.primary
@@ -82,7 +82,7 @@ def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Fact
     facts = replace(facts, donor_comparison=_compare(topology, donors(topology, pod), credentials))
     if facts.silence:
         return facts
-    # The member may have left the group, so take its address from its pod. Its binary log is still readable.
+    # Take the member's address from its pod, because it may have left the group. Its binary log is still readable.
     address = server_addresses(kube.servers(topology.cluster)).get(pod, "")
     own = replace(primary, id=topology.views[pod].own_id, role="", pod=pod, address=address)
     return replace(facts, own_comparison=_compare(topology, (primary, own), credentials))
@@ -109,7 +109,7 @@ def _compare(topology: Topology, members: tuple[Member, ...], credentials: Crede
 
 
 def _cluster_refusals(snapshot: ClusterSnapshot, pod: str, workflow: str) -> list[str]:
-    # Ignore the operator's pending work on the member to rebuild. Pending work on any other member blocks the rebuild.
+    # Pending operator work blocks the rebuild, unless the work is on the member that is being rebuilt.
     pending = replace(
         snapshot.pending,
         unregistered=tuple(name for name in snapshot.pending.unregistered if name != pod),

@@ -49,7 +49,10 @@ def claim_refusals(kube: Kube, pod: str, claim: Object | None) -> list[str]:
 
 
 def is_in_service(kube: Kube, cluster: str, pod: str, uid: str) -> bool:
-    """Return whether the claim with the UID `uid` is not yet marked for deletion, or is still used by its pod."""
+    """Return whether the volume claim with the UID `uid` is still in service.
+
+    A claim is in service until it is marked for deletion and its pod has stopped using it.
+    """
     claim = old_claim(kube, pod, uid)
     return claim is not None and (not is_terminating(claim) or _holder(kube, cluster, pod, uid) is not None)
 
@@ -62,7 +65,8 @@ def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
             kube.delete("persistentvolumeclaims", claim_of(pod), uid=uid)
             log("member-claim-deleted", claim=claim_of(pod), uid=uid)
         if (holder := _holder(kube, cluster, pod, uid)) is not None:
-            # Ignore a pod that was deleted or replaced in the meantime. Its replacement cannot mount the deleted claim.
+            # Ignore a pod that has already been deleted or replaced.
+            # A replacement pod need not be deleted, because it cannot mount the deleted claim.
             with suppress(NotFound, Conflict):
                 kube.delete("pods", pod, uid=holder["metadata"]["uid"])
                 log("member-pod-deleted", pod=pod)
@@ -85,7 +89,7 @@ def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     primary since then.
     """
     pod, uid = (str(lock.previous_state.get(key) or "") for key in ("member", "claim_uid"))
-    # Ignore an invalid pod name, which means that the lock was edited manually.
+    # Do nothing if the lock has an invalid pod name, which can only result from a manual edit.
     if not pod.rpartition("-")[2].isdecimal():
         return
     claim = old_claim(kube, pod, uid)
@@ -94,9 +98,10 @@ def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
 
 
 def _holder(kube: Kube, cluster: str, pod: str, uid: str) -> Object | None:
-    """Return the member's pod if it still uses the old claim and is not terminating, or None otherwise."""
+    """Return the member's pod if it still uses the claim with the UID `uid` and is not terminating, or else None."""
     found = next((server for server in kube.servers(cluster) if name_of(server) == pod), None)
     if found is None or is_terminating(found) or not found["spec"].get("nodeName"):
         return None
-    # Read the claim after the pod. If the old claim still exists, no new claim exists yet, so the pod uses the old one.
+    # The new claim cannot be created while the old claim exists.
+    # If the old claim still exists after the pod was read, the pod must be using the old claim.
     return found if old_claim(kube, pod, uid) is not None else None

@@ -35,7 +35,7 @@ NAME = "rolling-restart"
 """Name of the step, which is also stored as `fault` in the cluster lock."""
 
 SWITCH = "switch"
-"""Name of the primary switch's phase in the downtime measurement. A restart's phase is named after the pod."""
+"""Name under which the downtime of the primary switch is measured. Each restart is measured under its pod's name."""
 
 WIDTH = 80
 """Maximum width of the summary, in columns."""
@@ -98,9 +98,9 @@ class RunSummary:
         return self.impact
 
     def complete(self) -> None:
-        """After a resumed run has finished, record the planned pods that this attempt did not restart itself.
+        """At the end of a resumed run, record which pods the interrupted attempt restarted.
 
-        An earlier, interrupted attempt must have restarted them.
+        These are the pods in the plan that the current attempt did not have to restart.
         """
         if self.resumed:
             self.before += tuple(pod for pod in self.plan.order if pod not in self.done_now)
@@ -109,7 +109,7 @@ class RunSummary:
         """Log an event, and record it if it completes a restart or a switch."""
         if self.writes is not None and progress.kind in ("restarting", "switching"):
             with self.writes.during(SWITCH if progress.kind == "switching" else progress.pod):
-                pass  # Only mark the start of the measurement phase. It lasts until the next phase starts.
+                pass  # Entering the block starts a measurement phase, which lasts until the next phase starts.
         progress.write_log()
         if progress.kind in ("restarted", "switched"):
             self.events.append(progress)
@@ -154,8 +154,8 @@ class RunSummary:
     "--since",
     type=MOMENT,
     default=None,
-    help="Skip members that were restarted at or after this time. To resume a failed run, use its since "
-    "output. If empty, all members are restarted.",
+    help="Skip members that were restarted at or after this time. To resume a failed run, pass the since "
+    "output of that run. If empty, all members are restarted.",
 )
 @option(
     "--member-timeout-seconds",
@@ -260,7 +260,7 @@ def _restart_and_measure(
     try:
         restart(kube, cluster, credentials, options, workflow=workflow, on_progress=run.record, stop_reason=stop_reason)
     except StepError as error:
-        # Finish the measurement unless the step is being terminated.
+        # Collect the test clients' measurements, unless the step is being terminated or will be retried.
         # Ignore measurement errors, so that they do not hide why the restart failed.
         if run.writes is not None and not isinstance(error, Temporary) and not stop_reason():
             with suppress(StepError):
@@ -349,7 +349,7 @@ def format_time(time: datetime) -> str:
 def _outputs(kube: Kube, credentials: Credentials, run: RunSummary, summary: str = "") -> RollingRestartOutputs:
     try:
         primary = read_cluster(kube, run.cluster, credentials).topology.primary
-    except StepError:  # Return the other outputs even if the primary cannot be determined.
+    except StepError:  # If the primary cannot be determined, omit it from the outputs instead of failing.
         primary = None
     lines = summary or run.summary()
     impact = run.impact

@@ -82,7 +82,7 @@ class Bucket(Layered):
         return cls(client, settings.bucket, write=settings.write, checksum=settings.checksum, prefix=settings.prefix)
 
     def root(self, name: str) -> Bucket:
-        """Return the bucket `name` without any prefix, using the same client."""
+        """Return a `Bucket` for the bucket `name` that has no key prefix and shares this bucket's client."""
         return Bucket(self.client, name, write=self.write, checksum=self.checksum)
 
     def close(self) -> None:
@@ -113,7 +113,7 @@ class Bucket(Layered):
                     self._put(key, content)
                 elif code not in ("PreconditionFailed", "412"):
                     raise
-                # Compare the content, because an earlier attempt may have succeeded even though its response was lost.
+                # The object may be our own, written by an attempt whose response was lost. Compare its content.
                 elif self.get(key) != content:
                     raise ObjectExists(
                         f"S3 bucket {self.name} already contains {key} with different content. Another process is "
@@ -240,7 +240,7 @@ class Upload:
 
     @property
     def begun(self) -> bool:
-        """Whether the object key is fixed, because parts were already sent or encryption has started."""
+        """Whether `key` can no longer be changed, because parts were already sent or encryption has started."""
         return bool(self._id or self._sealer)
 
     @property
@@ -396,7 +396,7 @@ class _Body(io.BytesIO):
 
 
 def check_crc32(key: str, sent: Mapping[str, str], answer: Mapping[str, Any]) -> None:
-    """Raise Temporary if the response has a CRC-32 that differs from the request's. Most servers return a CRC-32."""
+    """Raise Temporary if the server reports a different CRC-32 than the one sent. Not every server reports one."""
     stored = answer.get("ChecksumCRC32")
     if sent and stored and stored != sent["ChecksumCRC32"]:
         raise Temporary(

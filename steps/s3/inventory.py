@@ -147,7 +147,7 @@ def delete_objects(bucket: Bucket, keys: Iterable[str]) -> None:
         except Temporary:
             raise
         except StepError as error:
-            # Fall back to single deletions. Some servers lack DeleteObjects or require a checksum that boto3 omits.
+            # Delete the objects one by one. Some servers lack DeleteObjects, or need a checksum that boto3 omits.
             refused = True
             log("batch-deletion-refused", reason=str(error))
             return batch

@@ -49,16 +49,20 @@ class Layered(ABC):
         return key if key.startswith(self.prefix) else self.prefix + key
 
     def relative_key(self, full_key: str, listed: str) -> str:
-        """Strip the bucket's key prefix from a key in a listing, unless the caller included that prefix in `listed`."""
+        """Strip the bucket's key prefix from a key that a listing returned.
+
+        `listed` is the prefix that the caller asked to list. If it includes the bucket's key prefix, the key is
+        returned unchanged.
+        """
         return full_key if listed.startswith(self.prefix) else full_key.removeprefix(self.prefix)
 
     def url(self, key: str = "") -> str:
         return f"s3://{self.name}/{self.full_key(key)}"
 
     def holder(self, prefix: str) -> Self:
-        """Return the view of the bucket that contains the objects under `prefix`.
+        """Return the view of the bucket, prefixed or unprefixed, that contains the objects under `prefix`.
 
-        This is `own`, the view under the bucket's key prefix, unless the objects exist only without the key prefix.
+        The unprefixed view is returned only if it has such objects and the prefixed view (`own`) has none.
         """
         if self.unprefixed is not None and not self.own.keys(prefix):
             with self.tolerating_denial(self.unprefixed):
@@ -114,7 +118,8 @@ class Layered(ABC):
         try:
             return request(self.full_key(key))
         except ObjectUnreadable as error:
-            # If ListBucket is limited to a prefix, S3 may report a missing key as access denied. Check with a listing.
+            # S3 may report a missing key as access denied if ListBucket is limited to a prefix.
+            # List the key to find out whether it exists.
             if self.prefix and is_denied(error) and key not in self.own.keys(key):
                 raise ObjectNotFound(f"{self.url(key)} does not exist.") from error
             raise

@@ -11,7 +11,7 @@ from typing import TypeVar
 THREADS = 32
 """Number of concurrent requests. More would not help: at 30 ms per request, the process is already CPU-bound."""
 WINDOW = 2 * THREADS
-"""Maximum number of results that are computed ahead of the caller."""
+"""Maximum number of results that `map_ahead` computes before the caller consumes them."""
 
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
@@ -30,7 +30,7 @@ def map_ahead(
     try:
         pending = deque(islice(submitted, 1))
         while pending:
-            # Ramp up the concurrency by one request per result, so that the first result arrives quickly.
+            # Start with one request and add one more after each result, so that the first result arrives quickly.
             pending.extend(islice(submitted, min(2, window - len(pending))))
             yield pending.popleft().result()
             pending = pending or deque(islice(submitted, 1))

@@ -63,7 +63,7 @@ class ObjectNotFound(StepError):
 
 
 class ObjectUnreadable(StepError):
-    """A request was refused for a reason that may affect only one object: permissions, KMS key or storage class."""
+    """S3 refused a request because of an object's permissions, KMS key or storage class. Other objects may work."""
 
 
 class ObjectArchived(ObjectUnreadable):

@@ -157,13 +157,14 @@ class Settings:
         config = Config(
             s3={"addressing_style": style},
             retries={"mode": "standard", "total_max_attempts": 1},
-            # urllib3 also uses this timeout for sending each block of a request body.
+            # urllib3 also applies the connect timeout to sending each block of a request body.
             connect_timeout=min(self.timeout, 15.0),
             read_timeout=self.timeout,
             max_pool_connections=connections,
             # Bypass proxies for loopback addresses.
             proxies={} if is_loopback(self.endpoint or "") else None,
-            # Some S3 servers do not support boto3's checksum encoding, so we send a plain header instead.
+            # Disable boto3's automatic checksums, whose encoding some S3 servers do not support.
+            # `Bucket` sends its own checksum in a plain header.
             request_checksum_calculation="when_required",
             response_checksum_validation="when_required",
         )

@@ -137,7 +137,7 @@ def plan(
 
 
 def _removal_refusals(current: CurrentSize, target: int, allow_outage: bool) -> list[str]:
-    """Return the reasons not to scale down to `target` servers, which is safe only while every member is ONLINE."""
+    """Return the reasons to refuse scaling down to `target` servers, such as a member that is not ONLINE."""
     topology = current.topology
     if topology.online < current.servers and not allow_outage:
         return [
@@ -165,7 +165,7 @@ def next_primary(
     weights: Mapping[str, int] | None = None,
     queued: Mapping[str, int] | None = None,
 ) -> str:
-    """Return the pod that should become the primary before `removed` are removed, or an empty string if none can.
+    """Choose a new primary from the members that are not in `removed`. Return its pod, or "" if none is eligible.
 
     `weights` and `queued` are passed to :func:`steps.mysql.election.choose_primary`.
     """

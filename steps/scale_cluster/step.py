@@ -118,8 +118,8 @@ def scale_cluster(
     if any(action.kind in MEMBER_ACTIONS for action in scale_plan.actions):
         scale_plan = replace(scale_plan, refusals=(*before.pending.reasons(), *scale_plan.refusals))
     lock = cluster_lock.read(before.cluster)
-    # Refuse even if the lock belongs to another runbook in the same workflow.
-    # Taking over and releasing such a lock would discard that runbook's rollback state.
+    # Also refuse if the cluster was locked by a different runbook in this workflow.
+    # Taking over another runbook's lock and releasing it would discard the rollback state stored in the lock.
     if lock is not None and interrupted_run(before.cluster, workflow, NAME) is None:
         scale_plan = replace(scale_plan, refusals=(locked_message(cluster, lock), *scale_plan.refusals))
     _log_plan(scale_plan, cluster)
@@ -151,7 +151,7 @@ def _spec_change(current: CurrentSize, servers: int | None, routers: int | None)
 
 @contextmanager
 def _locked(kube: Kube, cluster: str, workflow: str, *, expires_after: float) -> Iterator[None]:
-    """Hold the cluster lock, under a generated name if there is no workflow."""
+    """Hold the cluster lock during the block. Outside a workflow, a name is generated for the lock's owner."""
     owner = workflow or f"{NAME}-{secrets.token_hex(4)}"
     try:
         with hold_lock(kube, cluster, owner, NAME, expires_after=expires_after):
@@ -187,7 +187,7 @@ def _current(kube: Kube, snapshot: ClusterSnapshot) -> CurrentSize:
 
 
 def _with_election_inputs(current: CurrentSize, credentials: Credentials, servers: int | None) -> CurrentSize:
-    """Add the member weights and applier queues if scaling to `servers` removes the primary."""
+    """Return `current` with the data for choosing a new primary, if scaling to `servers` removes the primary."""
     topology = current.topology
     if servers is None or topology.primary is None:
         return current
@@ -249,7 +249,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
 
 
 def _require_count(snapshot: ClusterSnapshot, action: Action) -> None:
-    """Raise StepError if another client has changed the instance count that `action` is waiting for."""
+    """Raise StepError if another client has overwritten the number of servers or Routers that `action` set."""
     spec = snapshot.cluster["spec"]
     field, count = "spec.instances", spec.get("instances")
     if action.kind == "set-routers":

@@ -42,7 +42,7 @@ FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
     PRUNE: {"dry-run": "false"},
     GAME_DAY: {"dry-run": "false"},
 }
-"""Extra parameters of scheduled runs, by template. `dry-run` is turned off, because pruning defaults to a dry run."""
+"""Extra parameters of scheduled runs, by template. They turn off `dry-run`, which is the default for pruning."""
 
 SCHEDULED_TIME = "workflows.argoproj.io/scheduled-time"
 """Annotation that Argo sets on the runs of a CronWorkflow."""
@@ -75,7 +75,7 @@ class ScheduleProblem(StepError):
     "--workflow",
     required=True,
     type=OBJECT_NAME,
-    help="Name of the schedule's own run. Its scheduled date is used in the new runs' names.",
+    help="Name of the scheduled workflow that runs this step. The new runs are named after its scheduled date.",
 )
 @option("--template", required=True, type=click.Choice(list(OPT_IN)), help="Template to run.")
 @option(
@@ -120,7 +120,8 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
             log("run-not-created", cluster=cluster["metadata"]["name"], why=str(error))
     started = StartForClustersOutputs(len(clusters), created, " ".join(names))
     if problems and all_temporary:
-        raise Temporary(" ".join(problems), outputs=started)  # A retry starts the runs that are still missing.
+        # Argo retries the step, and the retry starts only the runs that are still missing.
+        raise Temporary(" ".join(problems), outputs=started)
     problems += declaration_problems
     if max_age_hours and template != GAME_DAY:
         problems += _age_problems(kube, clusters, template, timedelta(hours=max_age_hours), set(names))
@@ -130,9 +131,10 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
 
 
 def select_clusters(kube: Kube, label: str) -> tuple[list[Object], list[str]]:
-    """Return the clusters that have opted in by label or declaration, and the problems that a schedule must report.
+    """Return the clusters that have the opt-in label `label`, and a list of configuration problems.
 
-    A problem is a declared cluster that has opted in but does not exist, or a declaration that cannot be fully read.
+    The label can be set on the InnoDBCluster or in the ConfigMap tiphys-clusters. A problem is reported if an entry in
+    that ConfigMap is invalid or unreadable, or if it opts in a cluster that does not exist.
     """
     declarations, existing = read_declarations(kube), kube.all("innodbclusters")
     missing = declarations.missing(existing)
@@ -267,7 +269,7 @@ def create_run(kube: Kube, run: Object) -> int:
         labels = existing["metadata"].get("labels") or {}
         wanted = run["metadata"]["labels"]
         if any(labels.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
-            # An unrelated run, such as one from a webhook, has this name. Fail rather than silently skip the schedule.
+            # An unrelated run, such as one from a webhook, has this name. Fail, so that the missed run is noticed.
             raise ScheduleProblem(
                 f"today's run was not started, because the run {name} already exists and was not created by a "
                 f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). See `tiphys logs {name}`, "

@@ -71,8 +71,8 @@ class SwitchPrimaryOutputs:
     "--to",
     type=OBJECT_NAME,
     default=None,
-    help="Pod of the new primary. If empty, it is chosen from the members that are ONLINE, caught up and on a healthy "
-    "node, by highest group_replication_member_weight and then by least lag.",
+    help="Pod of the new primary. If empty, the step chooses a member that is ONLINE, caught up and on a healthy "
+    "node. The highest group_replication_member_weight wins, and the lowest lag breaks a tie.",
 )
 @option(
     "--measure",
@@ -153,7 +153,7 @@ def switch_primary(
                 "other runbook.",
                 outputs,
             )
-        held.keep()  # Leave the lock to `clean_up`, which fails the run if it cannot release it.
+        held.keep()  # Do not release the lock here. `clean_up` releases it, and reports an error if that fails.
     try:
         # After an interrupted attempt, also delete any rows that its test clients left behind.
         traces.clean_up(kube, cluster, credentials, workflow, rows=interrupted is not None)
@@ -298,7 +298,10 @@ def candidates(kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials) 
 
 
 def node_problem(kube: Kube, name: str) -> str:
-    """Return why a node is unsuitable for the primary, or an empty string if it is suitable or access is denied."""
+    """Return the reason why the primary should not run on a node.
+
+    The result is empty if the node is suitable, or if the step is not permitted to read nodes.
+    """
     if not name:
         return ""
     try:
@@ -347,7 +350,7 @@ def _outputs_after_failure(
 
 
 def _outputs_unchanged(topology: Topology, new: str, summary: str) -> SwitchPrimaryOutputs:
-    """Return the outputs of a run that made no changes. `new` is the pod that was chosen as the primary."""
+    """Return the outputs of a run that did not switch the primary. `new` is the pod that was chosen as the primary."""
     return SwitchPrimaryOutputs(
         old_primary=topology.primary.pod if topology.primary else "",
         new_primary=new,
