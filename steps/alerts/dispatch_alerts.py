@@ -88,7 +88,7 @@ def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> b
     alerts, runs = list[Alert](), list[Object]()
     for run in kube.all("workflows", f"{TEMPLATE_LABEL}={NAME}"):
         if name_of(run) != workflow and has_not_started(run) and not run["metadata"].get("deletionTimestamp"):
-            # If a waiting run has malformed alerts, leave it queued, so that it reports the error when it starts.
+            # If a waiting run has malformed alerts, do not take it over. It reports the error itself when it starts.
             with suppress(BadParameters):
                 alerts += parse_alerts(arguments_of(run).get("alerts", "?"))
                 runs.append(run)
@@ -140,7 +140,9 @@ def _why_ignored(alert: Alert, cluster: Object | None, namespace: str) -> str:
 def _start(
     kube: Kube, cluster: Object, action: Action, alerts: Sequence[Alert], quiet: timedelta, progress: _Progress
 ) -> bool:
-    """Start the action's runbook if the newest alert began more than `quiet` after the last recorded incident.
+    """Start the runbook of `action`, unless the alerts belong to the last recorded incident.
+
+    The alerts are a new incident if the newest began more than `quiet` after the last recorded event.
 
     Return False if a permanent error occurred.
     """

@@ -27,7 +27,7 @@ CHANGES = {
     "evicted": "Pod {pod} was evicted",
     "node-lost": "Kubernetes lost contact with the node of pod {pod}",
 }
-"""Maps each pod change that sensors/failure.lua detects to the text that begins the incident report's `reason`."""
+"""The opening words of an incident report's `reason`, keyed by the pod change that sensors/failure.lua detected."""
 
 TOGETHER = timedelta(seconds=60)
 """Time after the start of an incident report during which further server failures belong to the same incident."""

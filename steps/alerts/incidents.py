@@ -26,7 +26,7 @@ from steps.schedules.start_for_clusters import CLUSTER_LABEL, TEMPLATE_LABEL, TR
 REPORT = "incident-report"
 INCIDENTS = "tiphys-incidents"
 MAX_RECORDS = 2000
-"""Maximum number of incident records in the ConfigMap. A record takes about 200 bytes."""
+"""Maximum number of records in the ConfigMap tiphys-incidents. A record takes about 200 bytes."""
 
 QUIET = timedelta(minutes=30)
 """Default time after an incident during which new events count as the same incident.
@@ -39,7 +39,9 @@ _NEVER = datetime(1970, 1, 1, tzinfo=UTC)
 
 @dataclass(frozen=True)
 class Incident:
-    """The record of the latest run that an event started for one cluster, runbook and set of parameters.
+    """A record of the latest run that was started by an event, such as an alert.
+
+    There is one record for each combination of cluster, runbook and parameters.
 
     Attributes:
         run: Name of the Workflow, or an empty string if there has been none.

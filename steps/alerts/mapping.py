@@ -32,7 +32,7 @@ class Action:
 
 @dataclass
 class AlertSettings:
-    """The valid parts of the ConfigMap, and an error message for each invalid part.
+    """The valid parts of the ConfigMap tiphys-alerts, and an error message for each invalid part.
 
     Attributes:
         actions: The action for each alert name.
@@ -93,7 +93,7 @@ def _entries(text: str, settings: AlertSettings) -> dict[str, Any]:
 
 
 def _action(entry: Any, rules: Rules) -> Action:
-    """Return the action for an entry, or raise ValueError with the reason why the entry is invalid."""
+    """Return the action for one entry of the ConfigMap tiphys-alerts. Raise ValueError if the entry is invalid."""
     if isinstance(entry, str):
         entry = {"runbook": entry}
     if not isinstance(entry, dict) or set(entry) - {"runbook", "parameters", "report"}:

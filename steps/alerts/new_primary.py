@@ -70,7 +70,7 @@ def _report_change(kube: Kube, cluster: Object, primary: str) -> str:
         "reason": f"The primary changed from {previous} to {primary} after the check at {at:%Y-%m-%d %H:%M} UTC.",
         "since": f"{min(max(now - at, timedelta()) // timedelta(hours=1) + 1, 24)}h",
     }
-    # Start no report if an alert or a pod failure has already started one since the last check.
+    # Do not start an incident report if an alert or a pod failure has started one since the last health check.
     return start_once(kube, Request(cluster, TRIGGER, now, values), lambda incident: incident.run in ("", report))
 
 

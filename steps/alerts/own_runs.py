@@ -1,4 +1,4 @@
-"""Recognizes the disruptions that Tiphys's own runs cause."""
+"""Recognizes disruptions that were caused by Tiphys runs."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ ELECTING_STEPS = RESTARTING_STEPS | {"switch-primary", "set-topology", "topology
 """Steps that can change the primary."""
 
 MARGIN = timedelta(seconds=2)
-"""Allowance for timestamps that are rounded to seconds or come from different nodes."""
+"""Tolerance for comparing timestamps, which may be rounded to seconds or come from different nodes."""
 
 
 def arguments_of(run: Object) -> dict[str, str]:
@@ -73,7 +73,7 @@ def active_run(
             started, finished = (parse_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
             if finished is None and is_over(run):
                 finished = parse_time(run["status"].get("finishedAt") or "") or started
-            # Add no margin to `finished`, because a step that stops a server ends only after the server is back.
+            # The end time needs no tolerance, because a step that stops a server waits until the server is back.
             if started and started - MARGIN <= end and (finished is None or start < finished):
                 return name_of(run)
     return ""

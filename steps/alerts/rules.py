@@ -14,7 +14,7 @@ from dataclasses import asdict
 from steps.parameters import Parameter, Text
 
 RULES = "tiphys-triggerable"
-"""Name of the ConfigMap, which has one key per runbook."""
+"""Name of the ConfigMap with one key for each runbook that an alert may start."""
 
 _TEXT_FIELDS = ("name", "alphabet", "max_length", "first", "last", "form", "example")
 
@@ -30,7 +30,7 @@ def encode(parameters: Iterable[Parameter]) -> str:
 
 
 def decode(data: Mapping[str, str]) -> dict[str, dict[str, Parameter]]:
-    """Return the parameters in the ConfigMap's data, by runbook and name."""
+    """Parse the allowed parameters from ConfigMap data, keyed by runbook and then by parameter name."""
     return {
         runbook: {parameter.name: parameter for parameter in map(_parameter, lines.splitlines())}
         for runbook, lines in data.items()

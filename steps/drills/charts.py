@@ -86,7 +86,7 @@ def _latency(
     slow: Sequence[DegradedPeriod] = (),
     expected_answer: str = "",
 ) -> float:
-    """Draw successful attempts' latency on a log scale and errors as bars. Shade outages and slow periods."""
+    """Plot the latency of successful attempts on a log scale, and errors as bars. Shade outages and slow periods."""
     height, strip = 130.0, 26.0
     drawing.text(time.start, top + 10, f"{title}: latency", "strong")
     head = top + 18

@@ -86,7 +86,7 @@ class Injection:
             return
         fault.interrupt()
         deadline = self._clock() + INJECTION_END_TIMEOUT
-        # Wait for the injection first, because a running injection could reapply the fault after it was stopped.
+        # Let a running injection finish before stopping the fault, because it could otherwise reapply the fault.
         for thread in (self._thread, self._release):
             if thread is not None:
                 thread.join(max(0.0, deadline - self._clock()))

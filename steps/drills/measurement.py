@@ -35,7 +35,7 @@ STORED_NAMES = {
     "other_targets": "also",
     "preferred_primary": "heir",
 }
-"""The JSON key of each renamed field. The file keeps the original keys so that every release can read it."""
+"""Maps each renamed field to its original name, which the JSON file still uses so that every release can read it."""
 _FIELDS = {stored: name for name, stored in STORED_NAMES.items()}
 
 
@@ -44,7 +44,7 @@ class Measurement(ClientHistory):
     """The raw data that one drill recorded.
 
     Attributes:
-        run: Workflow name, which also identifies the drill's ledger rows.
+        run: Workflow name, which also identifies the drill's test rows.
         expected: Number of servers in the cluster's spec.
         event: Past-tense description of the fault, such as "the primary was killed".
         plan: Description of the planned fault and its target.

@@ -55,7 +55,7 @@ def drill_report(keep_ledger: bool, measurement: Path, verification: Path | None
 
     folder, measured = outputs_folder(), measurements.load(measurement)
     if verification is None:
-        # Save the verification result first, so that the exit handler can write a report if this step is stopped.
+        # Save the verification result to a file, so that the exit handler can write the report if this step stops.
         verification = write_verification(measured, folder, keep_ledger=keep_ledger)
     result = evaluate(measured, verifications.load(verification))
     outputs = replace(write(result, folder), verification=verification)

@@ -120,7 +120,7 @@ def _slow_sequences(windows: Mapping[int, Sequence[tuple[float, float]]], limit:
 
 
 def _member_activity(start: float, end: float, bands: Mapping[str, Sequence[Band]], pods: Mapping[str, str]) -> str:
-    """Describe the members that were out of service for at least a tenth of the period."""
+    """Describe the members that were out of service for at least a tenth of the time from `start` to `end`."""
     parts = []
     for server, row in bands.items():
         phrases: list[str] = []

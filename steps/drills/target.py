@@ -67,7 +67,7 @@ def choose_target(context: FaultContext, fault: Fault, topology: Topology) -> Ta
 
 
 def as_last_seen(target: Target, sampler: GroupSampler) -> Target:
-    """Return the target with its latest sampled state. Later samples are compared with it to detect the fault."""
+    """Return `target`, updated from the latest samples. This is the baseline for detecting the fault's effect."""
     initial_pod = sampler.pods.current[target.pod]
     start_times = [s.server_started for s in sampler.samples if s.pod == target.pod and s.server_started]
     router = target.router and sampler.pods.routers.get(target.router.pod)
@@ -116,7 +116,7 @@ def read_settings(context: FaultContext, primary: Member) -> dict[str, str]:
 
 
 def _published(connection: Any, key: str) -> Iterator[str]:
-    """Yield the values of a setting that Routers publish in the metadata. Older Routers publish nothing."""
+    """Yield the values of a setting that Routers publish in the cluster metadata. Some versions publish nothing."""
     try:
         rows = query(connection, "SELECT attributes FROM mysql_innodb_cluster_metadata.v2_routers")
     except mysql.connector.Error:

@@ -145,7 +145,7 @@ def timeline(
         routed_at = None
     routed_at = min(time for time in (routed_at, first_write) if time is not None) if routed_at or first_write else None
     redundancy_note = "every member is ONLINE in the majority's view"
-    # Check all members, not only the target, because draining a Router's node can also evict a server.
+    # Look for any member that is not ONLINE, because draining a Router's node can also evict a server.
     first_missing_at = next(
         (snapshot.at for snapshot in snapshots if snapshot.topology.online < snapshot.topology.expected), None
     )
@@ -192,7 +192,7 @@ def timeline(
 
 
 def phases(moments: Iterable[Moment]) -> tuple[Phase, ...]:
-    """Return the phases between the observed events in chronological order, each keyed by the event that ends it."""
+    """Return the phases between the observed events, in chronological order. Each is named after its end event."""
     observed = [(event.at, _ORDER.index(event.key), event.key) for event in moments if event.at is not None]
     return tuple(
         Phase(key, PHASE_TITLES[key], start, end) for (start, _, _), (end, _, key) in pairwise(sorted(observed))
@@ -243,7 +243,7 @@ def _client_event_times(
             if attempt.connected is not None and attempt.connected > injected:
                 routed.append(attempt.connected)
             # If the fault removed quorum, count only the writes that started after the fault.
-            # Blocked writes complete as soon as quorum is forced, but new writes may be rejected for much longer.
+            # Writes that were blocked complete once quorum is restored, but new writes may be rejected for much longer.
             if attempt.served and (attempt.start > injected or not target.outage):
                 written.append(attempt.end)
     return min(routed, default=None), min(written, default=None)

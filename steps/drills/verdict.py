@@ -131,7 +131,7 @@ def _gaps(measurement: Measurement, writes: Downtime, verification: Verification
     if verification is None:
         reasons.append("The writes were not verified.")
     # A stall of the measuring process can make an outage look longer than it was, but never shorter.
-    # Report stalls only if the downtime would be within the budget without the stalled time.
+    # Report stalls of the measuring process only if they could explain why the downtime budget was exceeded.
     if writes.worst is not None and writes.longest > budget:
         stalled = sum(stall.overlap(writes.worst.start, writes.worst.end) for stall in measurement.stalls)
         if writes.longest - stalled <= budget:

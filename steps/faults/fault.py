@@ -67,7 +67,7 @@ class Fault:
         return topology.primary
 
     def other_members(self, topology: Topology) -> Sequence[Member]:
-        """Return any other members to target at the same time."""
+        """Return the members that the fault affects in addition to its main target."""
         return ()
 
     def members_lost(self, topology: Topology) -> int:

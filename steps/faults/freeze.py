@@ -23,8 +23,8 @@ STOPPED = "T"
 GONE = "gone"
 """Output of the shell scripts if the process has exited."""
 
-# Strip the process name from /proc/PID/stat first, because it may contain spaces.
-# After the process name, the first field is the state and the 20th is the start time.
+# Strip the process name from /proc/PID/stat before splitting the fields, because the name may contain spaces.
+# After the process name in /proc/PID/stat, the first field is the state and the 20th is the start time.
 _READ_STAT = 'look() { read -r line < "/proc/$1/stat" || return 1; set -- ${line##*) }; state=$1 started=${20}; }\n'
 _IDENTIFY = _READ_STAT + 'pid=$(cat %s) && look "$pid" && echo "$pid $started"'
 _SIGNAL = (
@@ -98,7 +98,7 @@ class Freeze(Fault):
         unresponsive_at = unresponsive_since(target, evidence)
         if not evidence.injector_evidence or unresponsive_at is None:
             return None
-        # The freeze starts at the earlier of the two times, because the sampler may notice it a second late.
+        # Use the earlier of SIGSTOP and the first failed sample as the start time, because samples can lag by a second.
         first, last = sorted((unresponsive_at, evidence.injector_evidence_at))
         return Proof(first, last, f"{evidence.injector_evidence} and no longer responds")
 
@@ -123,12 +123,12 @@ class Freeze(Fault):
         return f"mysqld (process {process.pid}) in {pod} is running again (state {state})"
 
     def undo(self, context: FaultContext, previous_state: dict[str, Any]) -> list[str]:
-        """Resume the process recorded in the lock. Do nothing if it has exited or is already running."""
+        """Resume the process recorded in the cluster lock. Do nothing if it has exited or is already running."""
         try:
             process = ServerProcess(int(previous_state["process"]["pid"]), int(previous_state["process"]["started"]))
             pod, uid, container = (str(previous_state[key]) for key in ("primary", "uid", "container"))
         except (KeyError, TypeError, ValueError):
-            return []  # The lock records no process, so it belongs to a different fault.
+            return []  # The cluster lock records no frozen process, so there is nothing to resume.
         return _resume(context, pod, uid, container, process)
 
 

@@ -55,7 +55,7 @@ class Outage(Fault):
         return 60.0
 
     def inject(self, context: FaultContext, target: Target) -> str | None:
-        """Kill all targets simultaneously from inside their containers, and report the time between the kills.
+        """Kill all target servers at once from inside their containers, and report how far apart the kills were.
 
         Raises:
             StepError: At least one server could not be killed. The others were still killed.

@@ -37,12 +37,12 @@ EXPIRES = "tiphys.dev/expires"
 """NetworkPolicy annotation with the time after which the policy is stale. Set only for drills outside a workflow."""
 POD_LABEL = "statefulset.kubernetes.io/pod-name"
 NOT_ENFORCED = "tiphys.dev/network-policies"
-"""Pod annotation in which the local platform explains why it cannot enforce policies for the pod."""
+"""Pod annotation in which the local test platform explains why it cannot enforce NetworkPolicies for the pod."""
 
 CONNECT_TIMEOUT = 1.0
 """Connection timeout after which a server counts as unreachable."""
 ENFORCEMENT_TIMEOUT = 10.0
-"""Timeout for the network plugin to enforce a policy."""
+"""Timeout for the network plugin to enforce a NetworkPolicy."""
 RECONNECT_TIMEOUT = 5.0
 """Time to wait for traffic to resume after the policy is deleted, before warning that the fault may still be active."""
 
@@ -88,12 +88,12 @@ class Partition(Fault):
         )
 
     def inject(self, context: FaultContext, target: Target) -> str | None:
-        """Create the policy, and verify that the server accepts no new connection."""
+        """Create the NetworkPolicy, and verify that the server accepts no new connection."""
         self._interrupted.clear()
         manifest = policy(context, target.pod)
         try:
             context.kube.create("networkpolicies", manifest)
-        except Conflict:  # Reuse the policy that an earlier attempt of this drill created.
+        except Conflict:  # Reuse the NetworkPolicy that an earlier attempt of this drill created.
             context.kube.get("networkpolicies", manifest["metadata"]["name"])
         for _ in poll(ENFORCEMENT_TIMEOUT, interval=0.1):
             if self._interrupted.is_set():
@@ -106,7 +106,7 @@ class Partition(Fault):
         )
 
     def interrupt(self) -> None:
-        """Stop waiting for the policy to be enforced."""
+        """Stop waiting for the NetworkPolicy to be enforced."""
         self._interrupted.set()
 
     def detection_timeout(self, target: Target) -> float:
@@ -136,7 +136,7 @@ class Partition(Fault):
         remove(context.kube, context.run)
 
     def verify_ended(self, context: FaultContext, target: Target) -> str:
-        """Verify that the policy is deleted, and that the server is reachable again."""
+        """Verify that the NetworkPolicy is deleted, and that the server is reachable again."""
         if remaining := policies_of_run(context.kube, context.run):
             raise StepError(f"NetworkPolicy {remaining[0]} still exists")
         name = policy_name(context.run)
@@ -202,7 +202,7 @@ def policies_of_run(kube: Kube, run: str) -> list[str]:
 
 
 def remove(kube: Kube, run: str) -> list[str]:
-    """Delete a run's policies and return their names. This function is idempotent."""
+    """Delete a run's NetworkPolicies and return their names. This function is idempotent."""
     names = policies_of_run(kube, run)
     for name in names:
         try:
@@ -213,7 +213,7 @@ def remove(kube: Kube, run: str) -> list[str]:
 
 
 def policy_owners(kube: Kube) -> list[tuple[str, str]]:
-    """Return the run name and expiry time of each drill policy. The expiry is empty for drills run by a workflow."""
+    """Return the run name and expiry time of each drill's NetworkPolicy. Drills run by Argo set no expiry."""
     metadata = [item["metadata"] for item in kube.all("networkpolicies", DRILL_LABEL)]
     return [(str(m["labels"][DRILL_LABEL]), str((m.get("annotations") or {}).get(EXPIRES, ""))) for m in metadata]
 
@@ -234,7 +234,7 @@ def is_reachable(address: str, *, refused: bool = False) -> bool:
 
 
 def state_at(target: Target, evidence: Evidence, at: float) -> str:
-    """Return the first non-ONLINE state that the majority reported for the target at or after the time `at`."""
+    """Return the target's first state other than ONLINE at or after the time `at`, as seen by the majority."""
     for snapshot in evidence.snapshots:
         if snapshot.at >= at and snapshot.topology.members:
             states = [member.state for member in snapshot.topology.members if member.id == target.server]

@@ -54,7 +54,7 @@ class Switchover(Fault):
             query(primary, "SELECT group_replication_set_as_primary(%s, 20)", (target.preferred_primary,))
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Return proof of the switch once the majority reports a different primary."""
+        """Return proof of the switchover once the majority reports a different primary."""
         snapshot = new_primary(target, evidence)
         if snapshot is None or snapshot.topology.primary is None:
             return None
@@ -76,7 +76,7 @@ class DeletePod(Fault):
         return float(target.grace_seconds)
 
     def detection_timeout(self, target: Target) -> float:
-        """Return the grace period plus a margin, because the UID changes only after the pod has terminated."""
+        """Return the pod's grace period plus a margin, because the pod must terminate before it is replaced."""
         return self.termination_seconds(target) + 30.0
 
     def inject(self, context: FaultContext, target: Target) -> None:
@@ -133,7 +133,7 @@ class RestartContainer(Fault):
 
 
 def _require_group_exit(target: Target, evidence: Evidence, replacement: Proof | None) -> Proof | None:
-    """Return proof of the fault if the pod or process was replaced and the member also left the group, or None."""
+    """Return the proof `replacement` once the member has also left the group. Return None until then."""
     left_at = left_group_at(target, evidence)
     if replacement is None or left_at is None:
         return None

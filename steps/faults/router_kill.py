@@ -8,7 +8,7 @@ from steps.faults.fault import Fault, FaultContext
 from steps.faults.samples import ROUTER_CONTAINER, PodSample, pod_sample
 from steps.mysql.topology import Topology
 
-# On the local platform, the script uses TIPHYS_MAIN_PID, because /proc there also lists other containers' Routers.
+# The local test platform passes the PID in TIPHYS_MAIN_PID, because its /proc also lists other containers' Routers.
 # On Kubernetes, the script finds the Router by name, because it may be PID 1 or a child of an entrypoint script.
 _SCRIPT = """pid=$TIPHYS_MAIN_PID
 if [ -z "$pid" ]; then

@@ -107,7 +107,7 @@ def record_of(
 
 
 def folder(namespace: str, cluster: str, fault: str) -> str:
-    """Return the key prefix of a fault's records."""
+    """Return the bucket key prefix of a fault's records in the drill history."""
     return f"{PREFIX}{namespace}/{cluster}/{fault}/"
 
 
@@ -121,7 +121,7 @@ def key_of(record: Record) -> str:
 
 
 def write(bucket: Bucket, record: Record) -> None:
-    """Store a record, unless it already exists."""
+    """Store a record in the drill history, unless it already exists."""
     content = (json.dumps({"schema": SCHEMA, **asdict(record)}, indent=1, sort_keys=True) + "\n").encode()
     try:
         bucket.put_new(key_of(record), content)
@@ -146,7 +146,7 @@ def _read(bucket: Bucket, key: str) -> Record | None:
         sortable_time(record.at)
         return record
     except ObjectNotFound:
-        return None  # The record was deleted after the listing.
+        return None  # The record was deleted after the bucket was listed.
     except (ValueError, TypeError, KeyError, AttributeError) as error:
         log("history-entry-unreadable", key=key, why=f"{type(error).__name__}: {error}")
         return None

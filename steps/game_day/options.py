@@ -14,7 +14,7 @@ class Drills(Text):
     """A list of drills. Line breaks are treated as spaces."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Collapse all whitespace to single spaces, then validate the list."""
+        """Collapse all whitespace to single spaces, then validate the list of drills."""
         return super().convert(" ".join(str(value).split()), param, ctx)
 
 

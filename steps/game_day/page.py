@@ -23,7 +23,7 @@ FOLDER = "drills"
 
 @dataclass(frozen=True)
 class TrendView:
-    """A trend's summary and charts, ready for the template."""
+    """The summary and charts of a drill's downtime trend, for the HTML template."""
 
     label: str
     summary: str
@@ -119,7 +119,7 @@ def _verdicts(drills: Iterable[Drill]) -> str:
 
 
 def trend_view(trend: Trend) -> TrendView:
-    """Build the charts and the summary of a trend."""
+    """Build the charts and the summary of a drill's downtime trend."""
     from markupsafe import Markup
 
     comparison, own = trend.comparison, [record for record in trend.records if record.run in trend.own]

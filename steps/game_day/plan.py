@@ -31,7 +31,7 @@ MOST = 20
 
 OUTAGE = "allow-outage"
 FIXED = ("namespace", "cluster", "workflow", "fault", "dry-run", "keep-ledger")
-"""Parameters that an entry cannot set, because the game day sets them or they do not apply to it."""
+"""Drill parameters that cannot be set in a game day's list of drills. The game day sets them or has no use for them."""
 
 NOT_COMPARED = (
     "max-write-downtime-seconds",
@@ -70,14 +70,14 @@ class Entry:
 
     @property
     def label(self) -> str:
-        """The entry in list syntax, such as ``freeze:hold-seconds=5``."""
+        """The drill as written in the game day's list, such as ``freeze:hold-seconds=5``."""
         parameters = ";".join(f"{key}={value}" for key, value in self.given.items())
         return f"{self.fault}:{parameters}" if parameters else self.fault
 
 
 @functools.cache
 def _options(template: str) -> Mapping[str, click.Option]:
-    """Return the options of a drill's steps by name."""
+    """Return the command-line options of all steps in a drill's WorkflowTemplate, keyed by option name."""
     commands: dict[str, list[StepCommand]] = {
         "failover-drill": [drill_preflight, drill_measure, drill_report, drill_undo],
         "node-drain-drill": [drain_preflight, drain_measure, drill_report, drill_undo],

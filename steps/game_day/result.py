@@ -81,7 +81,7 @@ class Trend:
     """The results of one kind of drill over time.
 
     Attributes:
-        label: The fault name and the parameters that the entry set.
+        label: The fault name and the parameters that were set in the list of drills.
         records: All runs with the same parameters, oldest first, including those of this game day.
         own: Names of this game day's runs.
         comparison: Comparison of the last run in `own` with earlier runs.
@@ -229,7 +229,7 @@ def _failures(
 
 
 def _cause(drill: Drill) -> str:
-    """Return the first reason for the drill's verdict, unless the drill's summary already contains it."""
+    """Return the leading reason in a drill's report, or an empty string if the drill's summary already contains it."""
     reason = next(iter((drill.report or {}).get("reasons") or []), "")
     return f" {reason}" if reason and reason not in drill.sentence else ""
 
@@ -284,7 +284,7 @@ def _is_comparable(entry: Entry, other: Entry) -> bool:
 
 
 def _trend_label(entry: Entry) -> str:
-    """Return a trend's label: the fault name, followed by the entry's parameters that can affect write downtime."""
+    """Return a trend's label: the fault name, followed by any explicit parameters that can affect write downtime."""
     parameters = [f"{key}={value}" for key, value in entry.given.items() if key in entry.like]
     return f"{entry.fault} {' '.join(parameters)}".strip()
 

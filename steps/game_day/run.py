@@ -194,7 +194,7 @@ class GameDay:
             self._save()
         self._follow(number, child)
         ended_workflow = self._kube.find("workflows", child.run)
-        # If the game day is being deleted, do not make it the owner, because Kubernetes would delete the drill too.
+        # Skip the owner reference if the game day is being deleted, because Kubernetes would delete the drill too.
         if ended_workflow and (parent := self._parent()) and not parent["metadata"].get("deletionTimestamp"):
             drill_runs.set_owner(self._kube, parent, ended_workflow)
         self._save()
@@ -277,7 +277,7 @@ class GameDay:
 
         parent = self._parent()
         if parent is None:
-            # Inside a workflow, a missing Workflow object means that the game day was deleted.
+            # If this step runs under Argo and its Workflow object is missing, the game day was deleted.
             return "the game day was deleted" if os.environ.get("TIPHYS_WORKFLOW") else ""
         if stopping(parent) or parent["metadata"].get("deletionTimestamp"):
             return "the game day was stopped"

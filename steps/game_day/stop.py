@@ -42,7 +42,7 @@ def game_day_stop(namespace: str, workflow: str) -> GameDayStopOutputs:
 
 
 def finalize(kube: Kube, state: State) -> None:
-    """Record each drill's outcome and mark the game day as stopped, after the game day's step was killed."""
+    """Record each drill's outcome and mark the game day as stopped. Call this if `game-day-run` was killed."""
     from steps.game_day.drill_runs import set_owner
     from steps.game_day.state import now
     from steps.kube.workflows import artifact_key, phase_of

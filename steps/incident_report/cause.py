@@ -29,7 +29,7 @@ _EFFECTS = (Kind.EXPELLED, Kind.QUORUM_LOST, Kind.UNKNOWN)
 They are reported as the cause only if nothing else explains why the member was lost.
 """
 _REACTIONS = (Kind.POD_DELETED, Kind.EVICTED, Kind.SHUT_DOWN, Kind.PRIMARY_SWITCHED)
-"""Kinds of event that may be a response to a member's failure, such as an administrator deleting its pod."""
+"""Kinds of event that may be a reaction to a failure, such as an administrator deleting the failed member's pod."""
 _BEFORE_START = (None, "PENDING", "INITIALIZING", "INVALID")
 
 
@@ -84,7 +84,7 @@ class _History:
         if sign.kind is Kind.PRIMARY_SWITCHED:
             return by is None or not within(by, sign.at, 0, 1)
         start = sign.at
-        # A terminating pod stays ONLINE for a while, so look for a rejoin only after its replacement was created.
+        # A terminating pod stays ONLINE for a while, so count a rejoin only after the replacement pod was created.
         if sign.kind in (Kind.POD_DELETED, Kind.EVICTED):
             start = max(start, self._created.get(sign.pod) or start)
         rejoined = (at for pod, at in self._online if sign.pod in (pod, "") and (at - start).total_seconds() > 1)
@@ -166,9 +166,9 @@ def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
     unplanned = [sign for sign in origins if not own_runs.responsible(evidence, sign)]
     if any(sign.kind is not Kind.SHUT_DOWN for sign in unplanned):
         origins = unplanned
-    # The candidates are the failures of the first 10 seconds and any node loss, which Kubernetes detects late.
+    # Consider only the failures in the first 10 s. Also include a node loss, which Kubernetes detects late.
     early = [sign for sign in origins if within(sign.at, origins[0].at, 0, 10) or sign.kind is Kind.NODE_LOST]
-    # Prefer an unexplained server exit to the expulsion that followed it.
+    # Rank a server exit of unknown cause above the member's later expulsion from the group.
     exits = [sign for sign in episode if sign.kind is Kind.UNKNOWN and sign.detail != log_signs.LEFT]
     effects = [sign for sign in episode if sign.kind in _EFFECTS]
     kind = min((sign.kind for sign in early or exits or effects), key=lambda kind: kind.rank)
@@ -186,7 +186,7 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
         proof.setdefault(line.partition(": ")[2] if " log of " in line[:16] else line, line)
     primary = history.primary_at(episode[0].at)
     if primary.endswith(":3306") and kind in (Kind.POD_DELETED, Kind.EVICTED) and len(pods) == 1:
-        # No current pod has the primary's logged IP address, so assume that the deleted pod was the primary.
+        # The primary's logged address belongs to no current pod, so assume that the deleted pod was the primary.
         primary = pods[0]
     others = {s.pod: s.kind for s in reversed(episode) if s.kind not in _EFFECTS and s.pod not in (*pods, "")}
     cause = Cause(

@@ -1,4 +1,4 @@
-"""Collects the evidence. Each source is read independently, with a timeout and a size limit."""
+"""Collects the evidence for an incident report. Each source is read independently, with a timeout and a size limit."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class Collector:
             remedy="If the operator runs in another namespace, set `operator-namespace`.",
         )
         servers = reading_servers.result() or []
-        # Start reading the logs first, because they are lost if their pod is deleted.
+        # Start reading the container logs as early as possible, because they are lost if their pod is deleted.
         reading_logs = self._start_logs(gatherer, servers)
         resource, routers = reading_resource.result(), reading_routers.result() or []
         reading_logs |= self._start_logs(gatherer, routers)

@@ -96,7 +96,7 @@ class Evidence:
 
     @property
     def seen_servers(self) -> list[Object]:
-        """The current server pods, plus the pods seen when evidence was first collected, which may no longer exist."""
+        """The server pods from the initial and the latest collection of evidence. Some of them may no longer exist."""
         return [*(self.first.servers if self.first else ()), *self.servers]
 
     @property
@@ -123,7 +123,7 @@ class Evidence:
         return [member.pod for member in self.topology.members if member.role == "PRIMARY" and member.pod in online]
 
     def after(self, first: Evidence) -> Evidence:
-        """Return this evidence, plus any objects and logs from the earlier collection `first` that no longer exist."""
+        """Merge in the earlier evidence `first`, to keep the objects and logs that have since disappeared."""
         events = {name_of(event): event for event in (*first.events, *self.events)}
         return replace(
             self,
@@ -173,7 +173,7 @@ def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | N
         state, last = status.get("state") or {}, lookup(status, "lastState", "terminated")
         run = ContainerRun(name_of(pod), pod["metadata"].get("uid", ""), status["name"], status.get("restartCount", 0))
         if "waiting" in state:
-            # While a container is waiting to restart, its restart count still refers to the last run.
+            # While a container waits to restart, `restartCount` has not been incremented yet.
             if last:
                 yield run, True, last
             continue

@@ -27,7 +27,7 @@ def own_lines(log: str, namespace: str, cluster: str) -> str:
     name = re.escape(cluster)
     own_object = re.compile(rf"{name}(-\d+|-router(-[a-z0-9]+){{0,2}})?")
     slashed = re.compile(rf"(?<![\w/.-])(?P<namespace>{_NAME})/(?P<name>{name}(-\d+)?)(?![\w/-])")
-    # Match the cluster name only in known contexts, because it may be a common word such as `mysql` or `cluster`.
+    # Match the cluster name only in forms such as `name=X` or `X-0`, because it may be a common word like `mysql`.
     mention = re.compile(
         rf"(?<![\w./-])(?:{name}-\d+(?![\w-])|{name}: |(?:[Cc]luster[ =]|name=)'?{name}(?![\w-]))",
     )

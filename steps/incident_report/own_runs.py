@@ -1,4 +1,4 @@
-"""Decides whether a run of Tiphys caused a disruption."""
+"""Decides whether a Tiphys run caused a disruption."""
 
 from __future__ import annotations
 

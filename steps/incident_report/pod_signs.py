@@ -167,10 +167,10 @@ def _has_stopped(pod: Object) -> bool:
 
 
 def _replacements(evidence: Evidence, known: Sequence[Sign]) -> list[Sign]:
-    """Infer from their creation times which pods were deleted and recreated.
+    """Infer which pods were deleted and recreated, based on their creation times.
 
     A pod is assumed to be a replacement if it was created more than a minute after both its volume claim and its
-    cluster. It is skipped if an Event or a failure in `known` already explains the replacement.
+    cluster. A replacement is skipped if an Event or a failure in `known` already explains it.
     """
     signs = []
     claims = {name_of(claim): parse_time(claim["metadata"].get("creationTimestamp")) for claim in evidence.claims}
@@ -191,7 +191,7 @@ def _nodes(evidence: Evidence) -> Iterator[Sign]:
         node = lookup(pod, "spec", "nodeName")
         for name, condition in nodes.get(node, {}).items():
             is_lost = name == "Ready" and condition["status"] != "True"
-            # Report node pressure only if the member on that node is down.
+            # Report a node's resource pressure only if the member on that node is down.
             is_pressed = name in PRESSURES and condition["status"] == "True" and name_of(pod) not in evidence.online
             if (is_lost or is_pressed) and (at := parse_time(condition.get("lastTransitionTime"))):
                 proof = f"{at:%H:%M:%S} node {node}: {name}={condition['status']}: {condition.get('message', '')}"

@@ -25,7 +25,7 @@ _PATTERNS = [
     re.compile(pattern, re.IGNORECASE | re.MULTILINE)
     for pattern in (
         r"(-----BEGIN [A-Z ]*PRIVATE KEY-----)[\s\S]*?(?=-----END|\Z)",
-        # Redact to the end of the line, which may also contain REPLACE 'old password' or more accounts.
+        # Redact the rest of the line, because the statement may continue with REPLACE 'old password' or more accounts.
         r"(\bIDENTIFIED\s+(?:WITH\s+\S+\s+)?(?:BY|AS)\s+).*",
         r"(\bSET\s+PASSWORD\b[^=\n]{0,200}=\s*).*",
         r"(://[^\s/:@]*:)\S{1,500}(?=@)",

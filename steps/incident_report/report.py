@@ -26,7 +26,7 @@ from steps.report.page import Tile
 
 MOST_ROWS, MOST_DUMP_LINES = 400, 80
 LEAD = timedelta(seconds=10)
-"""How long before the incident the visible timeline starts. Earlier rows are collapsed."""
+"""The report's timeline starts this long before the incident. Earlier rows are collapsed."""
 MARKS = {OK: "✓", WARNING: "!", CRITICAL: "✕", "unknown": "?"}
 WRITES = (
     "This report cannot tell whether a write was lost. GTID sets show only what the servers have now. To find out, "

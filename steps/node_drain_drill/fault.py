@@ -153,7 +153,7 @@ class DrainNode(Fault):
         )
 
     def _without_colocated(self, topology: Topology) -> Topology:
-        """Return the topology without the other members that run on the target's node."""
+        """Return the topology without the members that share a node with the target member."""
         inventory = self._inventory
         members = tuple(
             member
@@ -173,7 +173,7 @@ class DrainNode(Fault):
             options.workflow, context.kube.namespace, cluster_lock.now(), expires=options.expires
         )
         cordon.cordon(context.kube, inventory.node, cordon_note)
-        # Evict only the pods in the inventory, not any that started later.
+        # Evict only the pods that were listed before the drain, and leave any that started later.
         stopped = self._stopped.is_set
         budgets = {uid: budget.name for budget in inventory.budgets for uid in budget.pods}
         drain(

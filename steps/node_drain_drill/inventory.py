@@ -232,7 +232,7 @@ def _choose_member(
 def _choose_router(
     cluster: str, routers: Sequence[Object], nodes_by_pod: Mapping[str, str], primary: Member, options: DrainOptions
 ) -> Object:
-    """Choose a Router, preferring a node without the primary and then the node with the fewest servers."""
+    """Choose the Router to target. Avoid the primary's node, and prefer the node with the fewest servers."""
     ready = [pod for pod in routers if is_ready(pod) and pod["spec"].get("nodeName")]
     if not ready:
         raise Refused(f"Refused, nothing was changed: no Router of {cluster} is ready.")

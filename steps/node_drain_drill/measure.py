@@ -132,7 +132,7 @@ def drain_measure(
         "switchover_first": switchover_first,
         "spread_members": spread_members,
     }
-    # Save the measurement first, so that it exists even if the step is interrupted while members are moved.
+    # Save the measurement before moving members to other nodes, because the step may be interrupted during the move.
     save_outputs(measurement)
     try:
         colocated = separate_members(

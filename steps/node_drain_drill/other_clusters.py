@@ -21,7 +21,7 @@ Key = tuple[str, str]
 
 
 def other_clusters_on_node(pods: Iterable[Object], own: Key) -> dict[Key, list[str]]:
-    """Group the server and Router pods among `pods` by InnoDBCluster, excluding the drill's `own` cluster."""
+    """Group the server and Router pods in `pods` by InnoDBCluster. Omit `own`, the cluster that the drill targets."""
     pods_by_cluster: dict[Key, list[str]] = {}
     for pod in pods:
         if (key := _cluster_of(pod)) is not None and key != own:
@@ -30,7 +30,7 @@ def other_clusters_on_node(pods: Iterable[Object], own: Key) -> dict[Key, list[s
 
 
 def servers_of_other_clusters(pods: Iterable[Object], own: Key) -> dict[str, Key]:
-    """Map the UID of each server pod among `pods` to its InnoDBCluster, excluding the drill's `own` cluster."""
+    """Map the UID of each server pod in `pods` to its InnoDBCluster. Omit `own`, the cluster that the drill targets."""
     servers = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get("component") == "mysqld"]
     clusters = {str(pod["metadata"]["uid"]): _cluster_of(pod) for pod in servers}
     return {uid: key for uid, key in clusters.items() if key is not None and key != own}
@@ -42,7 +42,7 @@ def _cluster_of(pod: Object) -> Key | None:
 
 
 def recently_restarted(servers: Iterable[Object], now: datetime) -> str:
-    """Describe the first server pod that is not ready or restarted too recently to have rejoined its group.
+    """Describe a server pod that may be out of its group, because it is not ready or has just restarted.
 
     Return an empty string if there is no such pod.
     """

@@ -14,9 +14,9 @@ from steps.report.verdict import count
 WIDTH = 80
 """Line width of the plan, which fits a default terminal."""
 LABEL = 11
-"""Width of the label column."""
+"""Width of the label column in the drain plan."""
 FEW = 3
-"""Maximum number of pods named in the summary. The rest are only counted."""
+"""Maximum number of pods to list by name in the drain's summary. The rest are only counted."""
 
 
 def sentence(inventory: NodeInventory, options: DrainOptions, seconds: int, *, hands_over: bool) -> str:

@@ -162,7 +162,7 @@ def _free_nodes(context: FaultContext, pod: Object, nodes_by_pod: Mapping[str, s
 def _move(
     context: FaultContext, member: ColocatedMember, pod: Object, stop_reason: Callable[[], str], seconds: float
 ) -> ColocatedMember:
-    """Evict a member again, and wait until it has been rescheduled and the group is fully ONLINE."""
+    """Evict a member to move it, and wait until it has been rescheduled and the group is fully ONLINE."""
     grace = int(pod["spec"].get("terminationGracePeriodSeconds") or DEFAULT_GRACE_SECONDS)
     uid = str(pod["metadata"]["uid"])
     attempts = poll(grace + MARGIN_SECONDS + seconds, interval=POLL_SECONDS)
@@ -174,7 +174,7 @@ def _move(
             break
         try:
             if not evicted:
-                # Check before each attempt, because another member may have left or the primary may have changed.
+                # Recheck the group before each eviction attempt, because its members or its primary may have changed.
                 if problem := unsafe(
                     read_topology(context.kube, context.cluster, credentials=context.credentials), member.pod
                 ):

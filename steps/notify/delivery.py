@@ -1,7 +1,7 @@
 """Queues messages, and delivers each to every destination at least once.
 
 A message is stored before it is sent, and removed after every destination has accepted it. If a pod dies in between,
-the next sweep sends the message again.
+`reap` sends the message again on its next run.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ CLAIM = timedelta(minutes=2)
 """Time for which a pod reserves a message that it is sending. Other pods do not send the message meanwhile."""
 
 MAX_FAILURES = 3
-"""Number of failed sends after which a pod gives up on a destination. The next periodic sweep tries again."""
+"""Number of failed sends after which a pod gives up on a destination. `reap` tries again on its next run."""
 
 
 @dataclass
@@ -60,10 +60,10 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
         state.queue += [Queued(uuid.uuid4().hex[:12], message, list(ids)) for message in rules.messages]
         for item in state.queue:
             if set(item.waiting) - set(ids):
-                # A destination URL has changed, so send the message to every destination that has not received it.
+                # A destination URL was changed or removed, so resend to all current destinations that lack the message.
                 item.waiting = [each for each in ids if each not in item.sent]
         wanted = {message.key for message in rules.messages}
-        # Skip problems that another pod is reporting, so that a recovery message cannot overtake the failure message.
+        # Skip a problem while another pod is sending a message about it, so that its messages arrive in order.
         busy = {item.message.key for item in state.queue if item.claimed_until > stamp(now)}
         mine = [
             item for item in state.queue if item.message.key not in busy and (backlog or item.message.key in wanted)

@@ -35,15 +35,15 @@ Scheduled runs use `REMINDER` instead.
 PENDING, PENDING_FOR_LOCK = timedelta(minutes=10), timedelta(hours=3)
 """Time after which a pending run is reported as stuck.
 
-The longer limit applies to runs that are waiting for a lock, because the lock's holder may wait up to two hours for
-approval.
+`PENDING_FOR_LOCK` applies to runs that are waiting for a lock. It is longer, because the run that holds the lock may
+wait up to two hours for approval.
 """
 
 STEADY = timedelta(minutes=10)
-"""How long a binlog archiver must keep running to count as recovered, since it never ends in phase Succeeded."""
+"""How long a binlog archiver must keep running to count as recovered. An archiver never ends in phase Succeeded."""
 
 LOOK_BACK = timedelta(hours=1)
-"""How far each sweep overlaps the previous one, to allow for clock skew and late status updates by Argo."""
+"""Overlap between consecutive periodic checks of all runs. It allows for clock skew and late status updates by Argo."""
 
 
 class Rules:
@@ -73,7 +73,7 @@ class Rules:
         active = [run for run in runs if not run.finished]
         waiting = {self._approval(run) for run in active} | {self._stuck(run) for run in active}
         for key, condition in list(self.state.conditions.items()):
-            # Keep problems from the last minute, because a `notify` step may have added them after `runs` was listed.
+            # Do not resolve a problem seen in the last minute, because its run may be missing from the `runs` list.
             is_settled = condition.last < self._ago(timedelta(minutes=1))
             if key.startswith(("approval/", "pending/")) and key not in waiting and is_settled:
                 self._wait_ended(key, condition, runs)
@@ -103,7 +103,7 @@ class Rules:
         self.messages.append(message)
 
     def _ended(self, run: Run, failures: Sequence[Run]) -> None:
-        # Record a failure under a separate key, because the exit handler can fail after a success was recorded.
+        # Track a run's failure separately from its success, because the exit handler can fail after a success.
         seen = f"{run.id}!" if run.has_failed else run.id
         if seen in self.state.seen or run.template == TEST_TEMPLATE:
             return
@@ -123,7 +123,7 @@ class Rules:
             message = self.wording.incident(run)
             self._tell(self._occurred(message.key, run.cluster, at), message)
         elif not (has_recovered or has_findings or run.game_day):
-            # `notify-successes: on` covers only runs with a cluster, because scheduler runs succeed every few minutes.
+            # `notify-successes: on` skips runs without a cluster, because scheduler runs succeed every few minutes.
             wanted = self.settings.successes
             if run.runbook in wanted or run.template in wanted or ("on" in wanted and run.cluster):
                 self.messages.append(self.wording.success(run))
@@ -157,7 +157,7 @@ class Rules:
         health = run.checked_clusters
         clusters = {str(item.get("cluster")) for item in run.critical_findings} | set(health)
         if run.runbook == "check-all-clusters" and not run.has_failed:
-            # Include every cluster with an open problem, so that the problem is resolved if the cluster was deleted.
+            # Also evaluate every cluster that has an open problem, so that a deleted cluster's problem is resolved.
             clusters |= {condition.cluster for condition in self.state.conditions.values()}
         for cluster in sorted(filter(valid_name, clusters)):
             key = f"critical/{cluster}"
@@ -166,7 +166,7 @@ class Rules:
                 continue
             findings = [item for item in run.critical_findings if item.get("cluster") == cluster]
             if not findings and health.get(cluster) == "critical":
-                # The cluster is critical, but its findings were cut from the size-limited `critical-findings` output.
+                # The cluster's health is critical, but its findings did not fit in the `critical-findings` output.
                 if known is not None:
                     continue
                 findings = [{"check": "health", "seen": "critical", "run": "Read the report"}]
@@ -201,7 +201,7 @@ class Rules:
         """Report a run or step that has been pending too long. Return its `Condition` key, or an empty string."""
         if run.spec.get("suspend"):
             return ""
-        # Include the `notify` pod, which `run.nodes` omits. The run cannot end until that pod has been scheduled.
+        # Check all nodes, including the `notify` pod, because the run cannot end while that pod is pending.
         waits = sorted(
             (str(node.get("startedAt") or run.created), str(node.get("message") or "Its pod has not started."))
             for node in nodes_of(run.workflow).values()
@@ -231,16 +231,15 @@ class Rules:
         what = f"The run {name} {'was deleted' if run is None else f'is now in phase {run.phase}'}."
         fields = {"cluster": condition.cluster, "at": stamp(self.now)}
         message = self.wording.message(run, key, RECOVERY, f"{title} is no longer {state}", what, **fields)
-        # If the run failed, resolve the problem silently, because the failure gets its own message.
+        # If the run failed, do not send users a recovery message, because the failure gets its own message.
         self.messages.append(replace(message, silent=run is not None and run.has_failed))
 
 
 def _due_times(runs: Sequence[Run]) -> dict[str, str]:
     """Return the time from which each run can be reported, by run ID. An empty string means that it is not due.
 
-    A run is normally due when it ends. A failed drill of a game day is not reported while the game day is running, or
-    if the game day fails too, because that notification covers its drills. The drill becomes due if the game day passes
-    or is deleted.
+    A run is normally due when it ends. A failed drill of a game day is due only once the game day has passed or was
+    deleted. If the game day fails too, its own notification covers the drill.
     """
     by_name = {run.name: run for run in runs}
     due = {run.id: run.finished for run in runs}

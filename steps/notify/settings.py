@@ -16,7 +16,7 @@ SETTINGS = "tiphys-settings"
 URLS_KEY, HEARTBEAT_KEY = "urls", "heartbeat-url"
 UI_SETTING, SUCCESSES_SETTING = "argo-ui-url", "notify-successes"
 RENAMED = f"secrets.tiphys.dev/{NOTIFY_SECRET}"
-"""Annotation on the ConfigMap tiphys-settings in which the Helm chart records a custom name for the Secret."""
+"""Annotation that overrides the name of the notification Secret. Helm sets it on the ConfigMap tiphys-settings."""
 
 _QUOTED = re.compile(r"""(["'])(.*?)\1\s*,?\s*(#.*)?""")
 

@@ -93,7 +93,7 @@ class State:
         return json.dumps(asdict(self), ensure_ascii=False, separators=(",", ":"))
 
     def trim(self, now: datetime) -> list[Message]:
-        """Remove the oldest entries until the state is within its limits, and return the dropped messages."""
+        """Remove the oldest records until the state is within its size limits. Return any dropped messages."""
         self.seen = dict(sorted(self.seen.items(), key=lambda item: item[1])[-MAX_SEEN:])
         recent = [item for item in self.conditions.items() if item[1].last >= stamp(now - KEEP_CONDITIONS)]
         self.conditions = dict(sorted(recent, key=lambda item: item[1].last)[-MAX_CONDITIONS:])

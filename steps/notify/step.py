@@ -64,7 +64,7 @@ def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
         advice = f"kubectl -n {namespace} create secret generic {settings.secret} --from-file={URLS_KEY}=FILE"
         text = f"The Secret {settings.secret} {problem}. Write one URL per line to a file, and run: {advice}"
         raise BadParameters(text, NotifyTestOutputs(text))
-    # Also test that the state ConfigMap is writable, because real notifications depend on it.
+    # Test that the ConfigMap tiphys-notify-state is writable, because real notifications are queued in it.
     state.update(kube, now, lambda _state: None)
     message = Wording(namespace, settings.ui, state.stamp(now)).message(
         Run({"metadata": {"name": workflow}}),

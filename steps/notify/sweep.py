@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from steps.kube.client import Kube, Object
 
 LIST_SECONDS = 20.0
-"""How long the notification sweep waits for `reap` to pass it the list of runs that `reap` has already fetched.
+"""How long the notification sweep waits for `reap` to share its list of runs.
 
 After this time, the sweep fetches its own list, which doubles the pod's memory use.
 """
@@ -117,6 +117,6 @@ def _is_labelled(item: Object) -> bool:
 
 
 def _skip_history(kube: Kube, now: datetime) -> None:
-    """Reset `State.since` while notifications are disabled, so that old runs are not reported once they are enabled."""
+    """Reset `State.since` while notifications are disabled, so that enabling them does not report old runs."""
     if (kube.find("configmaps", stored.STATE_CONFIGMAP) or {}).get("data"):
         stored.update(kube, now, lambda state: setattr(state, "since", ""))

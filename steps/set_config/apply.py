@@ -172,7 +172,7 @@ def _set(connection: Any, scope: str, variable: SavedVariable) -> None:
     except mysql.connector.Error as error:
         if variable.value or error.errno != WRONG_VALUE:
             raise
-        # A saved empty string may have been NULL originally. The server rejected it, so set the variable to DEFAULT.
+        # The variable may have been NULL, which is saved as "". The server rejected "", so use DEFAULT instead.
         query(connection, f"{sql}DEFAULT")
 
 

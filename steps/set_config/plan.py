@@ -141,10 +141,10 @@ def config_with_settings(files: StoredConfig, requested: Sequence[Setting]) -> S
 
 
 def config_as_in_spec(files: StoredConfig) -> tuple[StoredConfig, tuple[str, ...]]:
-    """Return the stored configuration with the ConfigMap reset to spec.mycnf, and the dropped settings' names."""
+    """Return the stored configuration with the ConfigMap reset to spec.mycnf, and the names of the removed settings."""
     spec, file = settings_of(files.mycnf or ""), settings_of(files.config_map)
     dropped = tuple(name for name in file if name not in spec)
-    # Keep the loose_ prefix, because a server may not recognize these options.
+    # Keep any `loose_` prefix from spec.mycnf, because a server may not recognize an option that has it.
     return StoredConfig(
         files.mycnf, _merged(files.config_map, spec, dropped, loose_settings(files.mycnf or ""))
     ), dropped

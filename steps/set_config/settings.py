@@ -64,7 +64,7 @@ FORBIDDEN: dict[str, str] = {
     ),
     **dict.fromkeys(("tmpdir", "innodb_tmpdir", "replica_load_tmpdir"), _FILES),
     **dict.fromkeys(("relay_log", "relay_log_index", "log_bin_index", "innodb_redo_log_archive_dirs"), _FILES),
-    # System variables that cannot be set under the same name in an option file (tested on 9.7.4).
+    # These system variables have no option of the same name, so an option file cannot set them (tested on 9.7.4).
     **dict.fromkeys(
         (
             "character_set_client",
@@ -221,7 +221,7 @@ def forbidden(settings: Sequence[Setting]) -> list[str]:
     for setting in settings:
         # Treat the old "slave" names as aliases of the "replica" names.
         name = setting.name.replace("slave", "replica")
-        short_name = name.rpartition(".")[2]  # Strip the component prefix, if there is one.
+        short_name = name.rpartition(".")[2]  # Strip any component prefix from the variable name.
         if RESERVED_VARIABLES.fullmatch(name) or RESERVED_VARIABLES.fullmatch(short_name):
             reasons = (
                 reason

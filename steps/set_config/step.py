@@ -104,7 +104,7 @@ def set_config(
     try:
         config_survey = inspect_config(kube, snapshot, credentials, requested)
     except StepError as error:
-        # No plan can be made without every member and the ConfigMap, so report any failed safety checks instead.
+        # Planning failed because a member or the ConfigMap is unavailable. Report any failed safety checks instead.
         if guards:
             raise Refused.because([*guards, *forbidden(requested or [])]) from error
         raise
@@ -125,7 +125,7 @@ def set_config(
         raise Refused.because([*guards, *forbidden(requested or [])], planned)
     if config_survey.refusals:
         raise BadParameters(f"Nothing was changed: {'; '.join(config_survey.refusals)}.", planned)
-    # A resumed run has already written spec.mycnf, so compare with the value saved before the first attempt.
+    # A resumed run has already changed spec.mycnf, so take the old value from the state saved in the cluster lock.
     old, new = (before.files if before else config_survey.plan.before).mycnf, config_survey.plan.after.mycnf
     git_change = gitops.announce(resource, {"mycnf": new} if new != old else {})
     if planned is not None:
@@ -181,7 +181,7 @@ def _apply(
     """Store the settings, apply dynamic variables, restart servers for static variables, and verify the result."""
     cluster_config.write(kube, cluster, before.wrote, [before.files])
     pods = plan.restarts
-    # Apply dynamic settings first, so that a rejected value is detected before any restart.
+    # Apply dynamic settings before static ones, so that a rejected value is detected before any restart.
     # Persist the settings only after the restarts, since a bad persisted value cannot be reset on a stopped server.
     _set_dynamic(kube, cluster, credentials, plan, before, persist=not pods)
     if not pods:
@@ -276,7 +276,7 @@ def _undo_after_failure(kube: Kube, cluster: str, held: HeldLock, before: SavedC
 
 
 def _changed_names(plan: Plan) -> list[str]:
-    """Return the names of the settings that differ on a member or in the stored configuration."""
+    """Return the names of the settings that the plan changes, either on a member or in the stored configuration."""
     before, after = plan.before, plan.after
     texts = [(before.mycnf or "", after.mycnf or ""), (before.config_map, after.config_map)]
     files = {

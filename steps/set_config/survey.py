@@ -29,7 +29,7 @@ TIMEOUT = 15.0
 
 @dataclass(frozen=True)
 class ConfigSurvey:
-    """The plan for a request, with the reasons to refuse it and notes for the user."""
+    """The plan for a configuration change, with any reasons to refuse it and any notes for the user."""
 
     plan: Plan
     refusals: list[str]

@@ -22,7 +22,7 @@ from steps.set_config.apply import SavedVariable, differences, is_full, read_var
 from steps.set_config.restart import bring_back, roll
 
 NAME = "set-config"
-"""Name of the step, which is also stored as `fault` in the cluster lock."""
+"""Name of the step. It is also stored in the `fault` field of the cluster lock."""
 
 RESCUE = (
     "error 1040: all connections are in use. The server reserves one extra connection for an administrator. If it "
@@ -52,7 +52,7 @@ class SavedConfig:
 
     @classmethod
     def of(cls, values: Mapping[str, Any]) -> SavedConfig:
-        """Rebuild the state from the values in the lock. Raise StepError if a manual edit made them invalid."""
+        """Load the saved state from the cluster lock's values. Raise StepError if a manual edit made them invalid."""
         try:
             members = {
                 str(pod): tuple(SavedVariable(**fields) for fields in variables)
@@ -147,7 +147,10 @@ def _on_each_member(
 
 
 def _differing_pods(kube: Kube, cluster: str, user: Credentials, before: SavedConfig) -> list[str]:
-    """Return the pods on which a static variable has not returned to its previous runtime or configured value."""
+    """Return the pods that still have a static variable to restore.
+
+    A variable is restored if it matches either its previous runtime value or its previously configured value.
+    """
 
     def differs(connection: Any, saved: tuple[SavedVariable, ...]) -> bool:
         static = [variable for variable in saved if not variable.dynamic]
@@ -194,8 +197,7 @@ def _now(connection: Any, saved: Sequence[SavedVariable]) -> list[SavedVariable]
 def undo_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
     """Roll back an interrupted run of set-config, and return a description of each change.
 
-    Do nothing if the lock was recorded in the journal but never set on the InnoDBCluster, because the run has then
-    changed nothing.
+    Do nothing if `lock` is not set on the InnoDBCluster. A run that never acquired the lock has changed nothing.
     """
     resource = kube.find("innodbclusters", cluster)
     if resource is None or read_annotation(resource) != lock:

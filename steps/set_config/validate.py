@@ -38,7 +38,7 @@ VALUE_SQL = "SELECT variable_value FROM performance_schema.global_variables WHER
 SOURCE_SQL = "SELECT variable_source FROM performance_schema.variables_info WHERE variable_name = %s"
 
 RESERVE = 20
-"""Headroom that a lowered limit on connections or prepared statements must leave above the peak usage."""
+"""Minimum headroom above the peak usage when a limit on connections or prepared statements is lowered."""
 _STATUS = "SELECT variable_name, variable_value FROM performance_schema.global_status WHERE variable_name IN "
 USED = {
     "max_connections": f"{_STATUS}('Max_used_connections', 'Threads_connected')",

@@ -80,7 +80,7 @@ def _write(address: str, credentials: Credentials, row: str, pods: dict[str, str
                     query(connection, f"INSERT IGNORE INTO {TABLE} VALUES (%s)", (row,))
                     return server
                 reason = f"it routes to server {server}, which does not accept writes"
-        except StepError as error:  # Retry, because the table may not have been replicated to that member yet.
+        except StepError as error:  # Retry, because the test table may not have replicated to that server yet.
             reason = str(error)
     raise TimedOut(
         f"Router {router} does not accept writes: {reason}. Check its log (kubectl logs {router}), or delete its pod "

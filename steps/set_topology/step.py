@@ -107,7 +107,7 @@ def set_topology(
     kube = client.connect(namespace)
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
-    # Do not wait for the operator when leaving multi-primary mode, because it cannot finish its work in that mode.
+    # When leaving multi-primary mode, do not wait for the operator, which cannot finish its pending work in that mode.
     is_multi = target is Mode.MULTI
     snapshot = (
         read_settled_cluster(kube, cluster, credentials) if is_multi else read_cluster(kube, cluster, credentials)

@@ -36,10 +36,10 @@ def to_multi(
     group = inspect_group(read_topology(kube, cluster, credentials=credentials), credentials)
     numbers = numbering(group.servers)
     previous = {pod: [group.servers[pod].increment, group.servers[pod].offset] for pod in numbers}
-    # Keep values that an interrupted attempt already saved, because they are the original settings.
+    # If an interrupted attempt already saved the original auto-increment settings, do not overwrite them.
     note = replace(note, numbers={**previous, **note.numbers})
     multi_primary.write(kube, cluster, note)
-    # Set the auto-increment variables before the switch, because Group Replication overrides unchanged defaults.
+    # Set the auto-increment variables before the switch, or Group Replication replaces their default values.
     _set_auto_increment(group.topology, credentials, numbers)
     if group.mode is not Mode.MULTI:
         _switch_mode(_reachable_member(group.topology), credentials, TO_MULTI, (), seconds)

@@ -126,7 +126,7 @@ ACCEPTABLE = ("series", "downgrade", "operator", "removed-setting", "account", "
 def removed_between(
     table: Mapping[tuple[int, int], Sequence[str]], current: Version, target: Version
 ) -> dict[str, str]:
-    """Map each name in `table` that is removed between two versions to the series that removes it."""
+    """Return the names in `table` that an upgrade removes, each with the release series that removed it."""
     return {
         name: ".".join(map(str, series))
         for series, names in table.items()

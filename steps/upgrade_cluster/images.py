@@ -13,7 +13,7 @@ from steps.mysql.restart_plan import SERVER_CONTAINER, last_failure
 
 ROUTER_CONTAINER = "router"
 STRATEGY_ANNOTATION = "tiphys.dev/update-strategy"
-"""Annotation that saves the StatefulSet's update strategy while a runbook controls the replacement of pods."""
+"""Annotation that stores the StatefulSet's original update strategy while a runbook replaces the pods itself."""
 NO_IMAGE = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "RegistryUnavailable")
 CRASHES = 3
 """Number of crashes with the new version after which a server is considered unable to start."""

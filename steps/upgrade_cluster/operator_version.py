@@ -53,7 +53,7 @@ def read_operator(kube: Kube, cluster: Object, servers: Sequence[Object]) -> Ope
     """Return the operator's version from the most reliable source that can be read, or None if there is none."""
     try:
         deployments = kube.everywhere("deployments", f"metadata.name={DEPLOYMENT}")
-    except StepError as error:  # The cluster-wide permission to list Deployments is optional.
+    except StepError as error:  # Listing Deployments cluster-wide may be forbidden, so try other sources.
         log("operator-read-failed", why=str(error))
         deployments = []
     return next(_candidates(deployments, cluster, servers), None)
@@ -65,8 +65,8 @@ def _candidates(deployments: Sequence[Object], cluster: Object, servers: Sequenc
         for deployment in deployments
         if (tag := _tag(deployment["spec"]["template"]["spec"], DEPLOYMENT))
     ]
-    # With several operators, it is unknown which one manages this cluster, so assume the newest.
-    # If the actual operator is older, it rejects a MySQL version that it does not support, so no harm is done.
+    # If several operators are installed, any of them may manage this cluster, so assume that the newest one does.
+    # Overestimating the operator's version is harmless, because the operator rejects unsupported MySQL versions.
     yield from sorted(running, key=lambda operator: operator.newest, reverse=True)
     for pod in sorted(servers, key=lambda server: str(server["metadata"].get("creationTimestamp") or ""), reverse=True):
         if tag := _tag(pod["spec"], SIDECAR):

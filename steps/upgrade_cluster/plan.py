@@ -57,7 +57,7 @@ class Plan:
         return f"servers run {versions}" + (f" (image tags: {tags})" if tags != versions else "")
 
     def steps(self) -> list[str]:
-        """Return a description of each action, in order."""
+        """Return a description of each action of the upgrade, in order."""
         target = self.path.target
         lines = [f"create a backup first: {self.backup}"] if self.make_backup else []
         lines += [

@@ -118,7 +118,7 @@ def preflight(
     versions = server_versions(snapshot.topology, credentials)
     images = tags(snapshot.servers, SERVER_CONTAINER)
     previous_version = _previous_version(kube, snapshot, request.version)
-    # Include the image tags, because a restarted pod runs the version of its image.
+    # Also consider the versions in the image tags, because a pod runs its image's version once it restarts.
     all_versions = [*versions.values(), *(version for tag in images.values() if (version := parse(tag)) is not None)]
     path = upgrade_path(lowest(all_versions), request.version)
     highest = max(versions.values())
@@ -176,7 +176,7 @@ def _previous_version(kube: Kube, snapshot: ClusterSnapshot, target: Version) ->
         return template_version
     # An earlier run stopped partway, so use the version of the servers that it did not upgrade.
     others = set(tags(snapshot.servers, SERVER_CONTAINER).values()) - {str(target), ""}
-    # Tags that are not versions come last.
+    # Choose the lowest version. Use a tag that is not a version number only as a last resort.
     return min(others, key=lambda tag: (parse(tag) is None, parse(tag), tag), default=requested or template_version)
 
 

@@ -97,8 +97,8 @@ class RollingUpgrade:
             unrecoverable=self._unrecoverable,
         )
         self.verify()
-        # Check that spec.version was not reverted, because the caller resumes rolling updates next.
-        # If the version had been reverted, the StatefulSet would roll the old image out to every server.
+        # The caller is about to re-enable the StatefulSet's rolling updates, so check that spec.version is unchanged.
+        # With a reverted spec.version, the StatefulSet would roll the old image out to every server.
         self._require_version()
 
     def _require_version(self) -> None:
@@ -182,4 +182,4 @@ class RollingUpgrade:
 
 
 ROUTER_LOOKS = 20
-"""Number of polls (two per second) in which a Router pod may be unable to start before the upgrade fails."""
+"""The upgrade fails if a Router pod is unable to start for this many polls. There are two polls per second."""

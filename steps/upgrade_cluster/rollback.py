@@ -27,7 +27,7 @@ from steps.upgrade_cluster.version_path import Back
 ROLLBACK_FAILED = "THE ROLLBACK ALSO FAILED"
 """Prefix of the message that `try_rollback` returns if the exit handler or `reap` must finish the rollback."""
 NAME = "upgrade-cluster"
-"""Name of the step, which is also stored as `fault` in the cluster lock."""
+"""Name of the step. It is also stored in the `fault` field of the cluster lock."""
 OPERATOR_SECONDS = 120.0
 """Time allowed for the operator to update the pod templates to a new version."""
 MEMBER_SECONDS = 720.0
@@ -142,7 +142,7 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
     changes += _delete_broken(kube, read_cluster(kube, cluster, credentials), old)
     changes += _restore_servers(kube, cluster, credentials, lock, old)
     wait_for_routers(kube, cluster, credentials, router or old, seconds=ROUTERS_SECONDS)
-    # Resume rolling updates last. Otherwise the StatefulSet would replace the outdated pods in its own order.
+    # Re-enable rolling updates last, so that the StatefulSet does not start replacing pods during the rollback.
     resume_updates(kube, cluster)
     log("upgrade-rolled-back", cluster=cluster, version=old)
     return changes
@@ -207,7 +207,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
 
     goal, deadline = f"{cluster}: all members are ONLINE", now() + MEMBER_SECONDS
     snapshot = wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
-    # Record the UID "-" for pods that already run the old version, so that they appear to have been restarted.
+    # Give pods that already run the old version the placeholder UID "-", so that the rolling restart skips them.
     identities = {
         name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else "-"
         for pod in snapshot.servers
@@ -219,7 +219,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
         kube,
         cluster,
         credentials,
-        # A cluster of one or two servers could only be upgraded with `allow-outage`, so the rollback allows it too.
+        # Allow an outage, because a cluster of one or two servers already needed `allow-outage` for the upgrade.
         RestartOptions(method=Method.POD, original_identities=identities, allow_outage=True),
         workflow=lock.workflow,
     )
@@ -229,7 +229,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
 def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     """Roll back an interrupted upgrade if that is possible in place. The exit handler and `reap` call this.
 
-    Nothing is done if the lock is recorded only in the journal ConfigMap and not on the InnoDBCluster. In that case,
+    Nothing is done if the lock was recorded in a ConfigMap but was never set on the InnoDBCluster. In that case,
     this run has changed nothing, and another run may have set the current version.
     """
     resource = kube.find("innodbclusters", cluster)

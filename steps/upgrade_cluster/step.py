@@ -157,8 +157,8 @@ def check_upgrade(
             accepted=finding.name in request.accepted,
         )
     summary = plan.describe(dry_run=dry_run)
-    # Report the required Git change here only if the run ends after this step.
-    # If the upgrade proceeds, a later step reports the change, because Git must stay as it is if the backup fails.
+    # This step asks the user to update the version in Git only in a dry run or if the upgrade is refused.
+    # A real upgrade asks for the Git update in a later step, because Git must not change if the backup fails.
     ends_here = dry_run or bool(plan.refusals)
     change = git_change(resource, version) if ends_here and not (plan.is_done or plan.path.refused) else ""
     if plan.refusals:
@@ -220,13 +220,13 @@ def upgrade_cluster(
     change = git_change(resource, version)
 
     def failed_outputs() -> UpgradeClusterOutputs:
-        """Return the outputs of a failed upgrade. Include the Git change only if a server runs the new version."""
+        """Return the outputs of a failed upgrade. They ask for a Git update only if a server runs the new version."""
         outputs = _outputs(kube, credentials, run)
         return replace(outputs, git_change=change) if version in outputs.version.split(",") else outputs
 
     router = None if state.get("router") is None else version
     identities = {str(pod): str(uid) for pod, uid in (state.get("servers") or {}).items()}
-    # Skip the size check, because the preflight has already required `allow-outage` for one or two servers.
+    # Skip the cluster size check, because the preflight already required `allow-outage` for one or two servers.
     options = RestartOptions(
         method=Method.POD,
         since=None,
@@ -263,7 +263,7 @@ def upgrade_cluster(
         except Temporary:
             raise
         except StepError as error:
-            # Keep the lock for the exit handler. This has no effect if a completed rollback has already released it.
+            # Keep the cluster lock for the exit handler, unless a completed rollback has already released the lock.
             held.keep()
             error.outputs = error.outputs or failed_outputs()
             raise
@@ -330,7 +330,7 @@ def _lock_state(plan: Plan, snapshot: ClusterSnapshot) -> dict[str, Any]:
     """Return the state that is needed to resume the upgrade or to roll it back."""
     target = str(plan.path.target)
     servers = {
-        # Record the UID "-" for servers that are already upgraded, so that they appear to have been restarted.
+        # Give servers that are already upgraded the placeholder UID "-", so that the rolling restart skips them.
         name_of(pod): server_instance(pod).uid if name_of(pod) in plan.order else "-"
         for pod in snapshot.servers
     }

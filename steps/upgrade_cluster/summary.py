@@ -10,7 +10,7 @@ from steps.mysql.restart import RestartEvent
 from steps.workload.measure import MeasuredImpact, WorkloadMeasurement
 
 ROUTERS = "routers"
-"""Name of the Router upgrade's phase in the downtime measurement. A server restart's phase is named after the pod."""
+"""Name of the measurement phase that covers the Router upgrade. Server restarts use the pod name instead."""
 SWITCH = "switch"
 
 
@@ -40,7 +40,7 @@ class RunSummary:
         phases = {"switching": SWITCH, "restarting": progress.pod, "routers": ROUTERS}
         if self.writes is not None and progress.kind in phases:
             with self.writes.during(phases[progress.kind]):
-                pass  # Only mark the start of the measurement phase. It lasts until the next phase starts.
+                pass  # Entering the block starts a measurement phase, which lasts until the next phase starts.
         progress.write_log()
         if progress.kind in ("restarted", "switched", "routers-ready"):
             self.events.append(replace(progress))

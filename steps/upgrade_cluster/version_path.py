@@ -70,7 +70,7 @@ def parse(text: str) -> Version | None:
 
 
 def upgrade_path(current: Version, target: Version) -> Path:
-    """Return the path between two versions, including whether MySQL supports it."""
+    """Return the upgrade or downgrade path between two versions, including whether MySQL supports it."""
     if target.series < OLDEST or current.series < OLDEST:
         return Path(current, target, f"{min(current, target)} is older than 8.0, which the operator does not support")
     same_series = current.series == target.series

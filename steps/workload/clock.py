@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 BEAT_SECONDS = 0.02
-"""Interval between heartbeats."""
+"""Interval between the heartbeats that detect stalls of the measuring process."""
 
 STALL_SECONDS = 0.25
 """Heartbeat delay above which the measuring process is considered to have stalled."""

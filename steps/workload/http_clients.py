@@ -21,7 +21,7 @@ from steps.errors import Refused
 from steps.workload.app_endpoint import AppEndpoint
 
 INTERVAL_SECONDS = 0.1
-"""Interval between requests."""
+"""Interval between HTTP requests to the application."""
 ANSWER_SECONDS = 5.0
 """Timeout for a complete request, from the DNS lookup to the last byte of the response."""
 MOST_BYTES = 1 << 20
@@ -191,7 +191,7 @@ def _session(app_endpoint: AppEndpoint, answer_seconds: float) -> Any:
     from aiohttp.abc import AbstractResolver, ResolveResult
 
     class ServiceResolver(AbstractResolver):
-        """Resolves every name to the Service's address."""
+        """Resolves every host name to the address of the application's Service."""
 
         async def resolve(self, host: str, port: int = 0, family: int = socket.AF_INET) -> list[ResolveResult]:
             return [

@@ -1,4 +1,4 @@
-"""Creates, reads and clears the ledger table. These functions connect directly to a member, not through the Router.
+"""Creates, reads and clears `tiphys.ledger`, the table for test writes. Connections bypass the Router.
 
 Rows are removed by dropping or replacing the table, never with DELETE. If a member lacked one of the deleted rows, a
 replicated DELETE would stop its applier with error 1032. This also applies to a member that is offline now and applies
@@ -18,9 +18,9 @@ from steps.mysql.connection import query, quoted
 from steps.workload.write_clients import CREATE
 
 _KEPT = -1
-"""Reserved client number for the marker row that protects a run's rows from cleanup."""
+"""Reserved value of the `client` column. A row with this value protects its run's test rows from cleanup."""
 _DIVERGED = 1
-"""Value of the `attempt` column in the marker row that flags a run whose rows differ between members."""
+"""Value of the `attempt` column in a marker row. It means that the run's test rows differ between members."""
 _MISSING = (1049, 1146)
 """MySQL error numbers for an unknown schema and an unknown table."""
 _LOCK, _LOCK_SECONDS = "tiphys.ledger", 20
@@ -33,7 +33,7 @@ def exists(connection: Any) -> bool:
 
 
 def prepare(connection: Any, run: str) -> None:
-    """Create the ledger table if it is missing, and remove any rows from an earlier attempt of this run.
+    """Create `tiphys.ledger` if it is missing, and remove any rows from an earlier attempt of this run.
 
     If the existing table is kept as evidence that members have diverged, it is renamed and a new one is created.
     Renaming preserves the differing rows on each member.
@@ -49,7 +49,10 @@ def prepare(connection: Any, run: str) -> None:
 
 
 def clear(connection: Any, run: str) -> int:
-    """Remove a run's rows and return their number. Do nothing if the table is kept as evidence of diverged members."""
+    """Remove a run's test rows and return how many there were.
+
+    Do nothing if the table is kept as evidence that the members have diverged.
+    """
     with _exclusive(connection):
         rows = 0 if _has_evidence(connection) else _row_counts(connection).get(run, 0)
         if rows:
@@ -58,9 +61,9 @@ def clear(connection: Any, run: str) -> int:
 
 
 def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
-    """Remove the rows of `runs`, drop the ledger table if no rows remain, and return the runs that had rows.
+    """Remove the test rows of `runs`, drop the table if no rows remain, and return the runs that had rows.
 
-    A ledger that holds evidence of diverged members is left unchanged. Concurrent calls are safe.
+    The table is left unchanged if it is kept as evidence that members have diverged. Concurrent calls are safe.
     """
     import mysql.connector
 
@@ -80,7 +83,7 @@ def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
 
 
 def keep(connection: Any, run: str) -> None:
-    """Mark a run's rows to be kept. Cleanups skip them, because `runs()` no longer lists the run."""
+    """Mark a run's test rows to be kept. `runs()` then omits the run, so cleanups skip its rows."""
     query(connection, f"INSERT IGNORE INTO tiphys.ledger VALUES (%s, {_KEPT}, 0)", (run,))
 
 
@@ -91,7 +94,7 @@ def keep_as_evidence(connection: Any, run: str) -> None:
 
 
 def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
-    """Return this server's row count and checksum for each run that is kept as evidence, by table and run."""
+    """Return the row count and checksum of the test rows that are kept as evidence, keyed by table and run."""
     import mysql.connector
 
     tables = (
@@ -114,19 +117,19 @@ def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
 
 
 def runs(connection: Any) -> list[str]:
-    """Return the names of the runs that have rows in the ledger, except those marked to be kept."""
+    """Return the names of the runs that have test rows, except for runs whose rows are marked to be kept."""
     sql = f"SELECT run FROM tiphys.ledger GROUP BY run HAVING MIN(client) <> {_KEPT}"
     return [str(row[0]) for row in query(connection, sql)]
 
 
 def ids(connection: Any, run: str) -> set[tuple[int, int]]:
-    """Return the (client, sequence) IDs of a run's rows on this server."""
+    """Return the (client, sequence) IDs of a run's test rows on this server."""
     sql = f"SELECT client, attempt FROM tiphys.ledger WHERE run = %s AND client <> {_KEPT}"
     return {(int(client), int(sequence)) for client, sequence in query(connection, sql, (run,))}
 
 
 def drop_if_empty(connection: Any) -> bool:
-    """Drop the table if it is empty, and the schema if it has no other tables. Return whether the table was dropped."""
+    """Drop `tiphys.ledger` if it is empty, and return whether it was dropped. Also drop the schema if it is empty."""
     with _exclusive(connection):
         return _drop_if_only(connection, ())
 
@@ -146,7 +149,7 @@ def _row_counts(connection: Any) -> dict[str, int]:
 
 
 def _drop_if_only(connection: Any, runs: Collection[str]) -> bool:
-    """Drop the ledger table if all its rows belong to `runs`. Also drop the schema if no tables remain."""
+    """Drop `tiphys.ledger` if all its rows belong to `runs`. Also drop the schema if no tables remain."""
     with _write_lock(connection, "tiphys.ledger"):
         if _row_counts(connection).keys() - set(runs):
             return False
@@ -158,7 +161,7 @@ def _drop_if_only(connection: Any, runs: Collection[str]) -> bool:
 
 
 def _rebuild_without(connection: Any, runs: Collection[str]) -> None:
-    """Replace the ledger table with a copy that omits the rows of `runs`."""
+    """Replace `tiphys.ledger` with a copy that omits the rows of `runs`."""
     query(connection, _DROP_WORK_TABLES)
     # Make sure that every member has the table, because RENAME TABLE would stop the applier of a member without it.
     _create(connection)
@@ -175,7 +178,7 @@ def _rebuild_without(connection: Any, runs: Collection[str]) -> None:
 
 @contextmanager
 def _exclusive(connection: Any) -> Iterator[None]:
-    """Serialize changes to the table, for example between an exit handler and reap. The lock is reentrant."""
+    """Serialize changes to the table, for example between an exit handler and reap. This lock is reentrant."""
     if query(connection, "SELECT GET_LOCK(%s, %s)", (_LOCK, _LOCK_SECONDS))[0][0] != 1:
         raise Temporary(
             f"Timed out after {_LOCK_SECONDS} s waiting for another run to finish clearing tiphys.ledger. Try again."

@@ -42,7 +42,7 @@ from steps.workload.write_clients import ClientHistory, ClientRecord, Endpoint, 
 
 INTERVAL_SECONDS = 0.02
 RESTART_INTERVAL_SECONDS = 0.1
-"""Write interval during restarts.
+"""Interval between test writes while servers are restarted.
 
 It is longer than the default, because a member is down for minutes and must then apply every write that it missed.
 """
@@ -90,7 +90,7 @@ class MeasuredImpact:
 
     @property
     def lost(self) -> int | None:
-        """Number of acknowledged writes that are missing on any member. None if an incomplete check found no loss."""
+        """Number of acknowledged writes missing on any member. None if the check was incomplete and found no loss."""
         is_complete = not self.verification.unchecked and not self.partial
         return len(self.verification.lost) if self.verification.lost or is_complete else None
 
@@ -148,7 +148,7 @@ class WorkloadMeasurement:
     """A single-use context manager that runs clients writing through a cluster's Router.
 
     Args:
-        run: Workflow name, which identifies this run's ledger rows.
+        run: Workflow name, which identifies this run's test rows.
         stop_reason: Polled while waiting for a steady state. A non-empty result cancels the wait.
         interval: Seconds between the writes of each client.
     """
@@ -323,7 +323,7 @@ class WorkloadMeasurement:
             log("ledger-not-cleared", cluster=self._cluster, why=str(error))
 
     def _on_primary(self, *, prepare: bool) -> None:
-        """Create an empty ledger for this run if `prepare` is true. Otherwise remove the run's rows."""
+        """If `prepare` is true, set up the table for this run's test writes. Otherwise remove the run's test rows."""
         with primary_session(self._kube, self._cluster, self._credentials) as connection:
             if prepare:
                 ledger_table.prepare(connection, self._run)

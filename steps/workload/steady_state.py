@@ -14,7 +14,7 @@ ANSWERING_SECONDS = 1.0
 
 
 def steady_since(clients: Sequence[Sequence[Attempt]], now: float) -> float | None:
-    """Return the time since which all attempts have succeeded, or None if any client has no recent response."""
+    """Return the time since which all attempts have succeeded. Return None if a client has had no recent response."""
     since = 0.0
     for attempts in clients:
         if not attempts or attempts[-1].end is None or now - attempts[-1].end > ANSWERING_SECONDS:

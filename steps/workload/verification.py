@@ -34,7 +34,7 @@ REREAD_SECONDS = 0.5
 
 @dataclass(frozen=True)
 class LedgerCopy:
-    """The result of reading the ledger on one member.
+    """The result of reading the test rows on one member.
 
     Attributes:
         server: The member's `server_uuid`.
@@ -108,7 +108,7 @@ class Verification:
 
     @property
     def divergence_report(self) -> str:
-        """A description of the divergence and the next steps. Empty if the members agree."""
+        """A description of how the members have diverged, with advice on what to do. Empty if the members agree."""
         if not self.diverged:
             return ""
         return (
@@ -167,7 +167,7 @@ def _disagreements(ids_by_pod: Mapping[str, set[tuple[int, int]]]) -> list[LostW
 
 
 def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> Verification:
-    """Read the ledger on every member and compare it with the clients' records.
+    """Read the test rows on every member and compare them with the clients' records.
 
     The rows are left for the run's undo step to remove, so this function is safe to retry. If it removed them and the
     pod was lost before its outputs were saved, the retry would report every write as lost.
@@ -196,7 +196,7 @@ def verify(kube: Kube, record: ClientHistory, *, keep_ledger: bool = False) -> V
 def clear_unless_diverged(
     kube: Kube, cluster: str, credentials: Credentials, primary: Any, runs: Collection[str]
 ) -> list[str]:
-    """Remove the ledger rows of `runs` unless they differ between members, and return the runs that were cleared.
+    """Remove the test rows of `runs` unless they differ between members, and return the runs that were cleared.
 
     Use this for runs that may have ended without calling `verify`. `primary` is a connection to the primary.
 
@@ -215,7 +215,7 @@ def clear_unless_diverged(
 def _read_and_keep_evidence(
     topology: Topology, credentials: Credentials, run: str, seconds: int
 ) -> tuple[list[LedgerCopy], dict[str, set[tuple[int, int]]], list[LostWrite]]:
-    """Read a run's rows on every member, and mark them to be kept as evidence if the members differ.
+    """Read a run's test rows on every member. If the members differ, mark the rows to be kept as evidence.
 
     Return the result for each member, the row IDs by pod name, and the writes that only some members have.
     """

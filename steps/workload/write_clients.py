@@ -1,4 +1,4 @@
-"""Clients that write unique IDs to the ledger, or read from it, through the Router. Each has its own connection.
+"""Test clients that write or read unique IDs in `tiphys.ledger` through the Router. Each has its own connection.
 
 A client makes one attempt per interval. If it has no connection, it reconnects as part of the attempt, so the reconnect
 time counts toward that attempt. A write without a response after `ANSWER_SECONDS` is in doubt, and the client continues
@@ -38,7 +38,7 @@ CREATE = (
     "CREATE TABLE IF NOT EXISTS tiphys.ledger (run VARCHAR(63) CHARACTER SET ascii NOT NULL, client SMALLINT NOT NULL,"
     " attempt INT NOT NULL, PRIMARY KEY (run, client, attempt)) COMMENT 'Writes of Tiphys drills; safe to drop'",
 )
-"""Statements that create the ledger table."""
+"""Statements that create `tiphys.ledger`, the table for the test writes."""
 
 
 @dataclass(frozen=True)
@@ -66,7 +66,7 @@ class ClientRecord:
 
 
 class ClientHistory:
-    """The client records of one run. `run` is the workflow name, which identifies the run's ledger rows."""
+    """The client records of one run. `run` is the workflow name, which identifies the run's test rows."""
 
     run: str
     cluster: str
@@ -233,7 +233,7 @@ class WorkloadClients:
     """All writing and reading clients of one drill.
 
     Args:
-        run: Workflow name, which identifies the drill's ledger rows.
+        run: Workflow name, which identifies the drill's test rows.
         write_to: The Router's read-write endpoint.
         read_from: The Router's read-only endpoint, or None to start no readers.
         interval: Seconds between the attempts of each client.
@@ -255,7 +255,7 @@ class WorkloadClients:
         kinds = [("write", writers, write_to)]
         if read_from is not None:
             kinds.append(("read", readers, read_from))
-        # Stagger the clients across the interval to get the finest time resolution.
+        # Spread the clients' start times evenly over one interval, to measure downtime as precisely as possible.
         self.clients = [
             Client(kind, number, run, endpoint, clock, interval, interval * number / count)
             for kind, count, endpoint in kinds
