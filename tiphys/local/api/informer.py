@@ -173,7 +173,7 @@ class WorkQueue:
         return key
 
     def done(self, key: Key) -> None:
-        """Mark a key as processed, whether or not processing succeeded."""
+        """Record that a worker has finished with a queued key, whether or not processing succeeded."""
         self._busy.discard(key)
         if key in self._repeat:
             self._repeat.discard(key)

@@ -85,7 +85,7 @@ def _client(store: ArtifactStore) -> Any:
 
 
 def log_only(sentence: str) -> None:
-    """Ignore a status message.
+    """Discard a status message from an S3 transfer.
 
     This is the default `report` callback. The transfer already logs that it is waiting for S3.
     """

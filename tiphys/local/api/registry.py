@@ -217,7 +217,7 @@ def by_plural(plural: str) -> Kind:
 
 
 def by_path(group: str, version: str, plural: str) -> Kind | None:
-    """Return the kind that is served at this group, version and plural name, or None."""
+    """Return the kind that is served under the given API group, version and plural name, or None."""
     return _BY_PATH.get((group, version, plural))
 
 

@@ -39,7 +39,7 @@ async def serve(home: Path) -> int:
         return 1
     server = Server(settings, store, ensure_token(settings.token_file))
     server.prepare()
-    # Watches are long-lived, so shutdown does not wait for them to finish.
+    # Use a short shutdown timeout, because watch requests are long-lived and would delay the shutdown.
     runner = web.AppRunner(server.application(), access_log=None, shutdown_timeout=0.2)
     await runner.setup()
     try:

@@ -32,7 +32,7 @@ def ensure_certificate(settings: Settings) -> tuple[Path, Path]:
 
 
 def _self_signed(address: str) -> tuple[str, str]:
-    # Imported lazily because it takes 0.1 s to load and is needed only once per platform.
+    # Import `cryptography` lazily, because it takes 0.1 s to load and is needed only once per platform.
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec

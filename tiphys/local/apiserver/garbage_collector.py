@@ -21,7 +21,7 @@ SWEEP_SECONDS = 60.0
 
 
 class GarbageCollector:
-    """Watches all changes and completes cascading deletions.
+    """Watches changes to all API objects and completes cascading deletions.
 
     The collector has no persistent state. It checks every object at startup, so a deletion that was interrupted by a
     crash is completed after the restart.

@@ -25,7 +25,7 @@ class DeleteOptions:
 
     Attributes:
         grace: Grace period for a pod, in seconds, or None to use the pod's own setting.
-        propagation: Background, Foreground or Orphan. If empty, the policy of an earlier deletion is kept.
+        propagation: Background, Foreground or Orphan. If empty, the policy of any earlier DELETE request is kept.
         uid: If set, delete the object only if it has this UID.
         version: If set, delete the object only if it has this resource version.
     """

@@ -37,7 +37,7 @@ async def handle_log(request: web.Request, target: Target, store: Store, home: P
     follow = is_true(request, "follow") and not previous
     tail, limit = whole_number(request, "tailLines"), whole_number(request, "limitBytes")
     status = status_of(pod, container)
-    # During a restart back-off, the previous run's output is still in the current log file, so read that file.
+    # During a restart back-off, the log has not been rotated yet, so serve `previous` from the current file.
     backing_off = "waiting" in (status.get("state") or {}) and bool(status.get("lastState"))
     path = log_file(home, pod, container, previous and not backing_off)
     try:

@@ -1,6 +1,6 @@
 """Type checks for well-known field names, at any depth in an object.
 
-These checks run first, so that defaulting and validation can rely on the object's structure.
+These checks run before defaulting and validation, so that both can rely on the object's structure.
 """
 
 from __future__ import annotations
@@ -54,7 +54,8 @@ def _check_types(value: Any, path: str) -> list[Cause]:
     for name, inner in value.items():
         field_path = f"{path}.{name}" if path else name
         if inner is None or name in _OPAQUE or (name == "status" and path):
-            continue  # Only the top-level `status` must be an object. A nested one, as in a condition, is a string.
+            # Only the top-level `status` must be an object. A nested `status`, as in a condition, is a string.
+            continue
         if path.endswith(("labels", "annotations", "matchLabels", "requests", "limits", "nodeSelector")):
             continue
         if name in _OBJECT_LISTS:

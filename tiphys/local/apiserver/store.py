@@ -113,7 +113,7 @@ class Store:
         return (location[0], self._objects[location[0].qualified][location[1]]) if location else None
 
     def dependants(self, uid: str) -> list[tuple[Kind, Record]]:
-        """Return the objects that have an owner reference to this UID."""
+        """Return the objects that have an owner reference with the given UID."""
         locations = sorted(self._dependants.get(uid, ()), key=lambda location: (location[0].qualified, location[1]))
         return [(kind, self._objects[kind.qualified][key]) for kind, key in locations]
 

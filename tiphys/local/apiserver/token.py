@@ -11,7 +11,7 @@ from tiphys.local.process.files import locked, write_whole
 def ensure_token(path: Path) -> str:
     """Return the token stored in `path`, generating one if necessary.
 
-    A lock is held, because `tiphys up` may be generating the token at the same time.
+    The function takes a file lock, because `tiphys up` may be generating the token at the same time.
     """
     with locked(path.with_suffix(".lock")):
         if path.exists() and (token := path.read_text().strip()):

@@ -14,7 +14,7 @@ from tiphys.local.apiserver.store import dump
 from tiphys.local.apiserver.watches import WatchHub
 
 _RETURNED = frozenset(("pods", "services", "serviceaccounts", "persistentvolumeclaims", "persistentvolumes"))
-"""Resources for which DELETE returns the object instead of a Status, as the generated clients expect."""
+"""Resources for which DELETE returns the deleted object instead of a Status, as Kubernetes clients expect."""
 
 
 class Verbs:

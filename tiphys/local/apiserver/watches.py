@@ -1,4 +1,4 @@
-"""Delivery of committed changes to the watches on each resource."""
+"""Delivery of committed changes to the clients that are watching each resource."""
 
 from __future__ import annotations
 

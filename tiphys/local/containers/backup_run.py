@@ -64,7 +64,7 @@ class ShellSelection(Selection):
     options: Mapping[str, Any] | None = None
 
     def _option_names(self, option: str) -> set[str]:
-        """Return the names listed in an option, with backtick quoting removed."""
+        """Return the object names in a dumpInstance() option such as `includeTables`, without backtick quoting."""
         names = (str(name) for name in (self.options or {}).get(option) or [])
         return {".".join(_unquote(part) for part in re.findall(_IDENTIFIER, name)) for name in names}
 

@@ -24,10 +24,10 @@ IMAGES = {
     "sidecar": names.OPERATOR_IMAGE,
     "backup": names.OPERATOR_IMAGE,
 }
-"""The Oracle image that each role replaces."""
+"""Maps each container role to the Oracle image that it replaces."""
 
 FOLDERS = {
-    # Use a subdirectory, because the mount point cannot be replaced atomically and may not be empty.
+    # Keep the data in a subdirectory, because the mount point cannot be replaced atomically and may not be empty.
     "/var/lib/mysql": Path("/var/lib/mysql/data"),
     "/var/run/mysqld": Path("/var/run/mysqld"),
     "/etc/my.cnf.d": Path("/etc/my.cnf.d"),

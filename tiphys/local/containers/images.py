@@ -68,7 +68,7 @@ def _helper(module: str, pod: Mapping[str, Any], home: Path | None, *args: str) 
     meta = pod["metadata"]
     home_option = ["--home", str(home)] if home else []
     arguments = [*home_option, "--namespace", meta["namespace"], "--pod", meta["name"], *args]
-    # Containers have their own HOME, so pass the location of the user's cache explicitly.
+    # A container's HOME is not the user's home directory, so pass the paths of the user's cache explicitly.
     env = {CACHE: str(cache_folder()), FOLDER: str(folder())}
     return Launch([sys.executable, "-m", f"tiphys.local.containers.{module}", *arguments], env)
 
@@ -99,14 +99,17 @@ def _server(
     extra = [argument for argument in (container.get("args") or [])[1:] if not argument.startswith("--user")]
     argv = mysql.command("mysqld", f"--defaults-file={config}", *mysql.server_options, *extra)
     env = {**mysql.environment, "MYSQL_UNIX_PORT": str(identity.socket)}
-    if home:  # Put the MySQL clients on mysqld's PATH, which probes, hooks and exec commands inherit.
+    if home:  # Add the MySQL clients to mysqld's PATH, because probes, hooks and exec commands inherit that PATH.
         write_clients(mysql, pod_folder / "bin")
         env["PATH"] = f"{pod_folder / 'bin'}:{Path(sys.executable).parent}:{os.environ.get('PATH', os.defpath)}"
     return Launch(argv, env)
 
 
 def write_clients(mysql: MySQL, tools: Path) -> None:
-    """Write wrapper scripts for the MySQL clients to `tools`. The Debian binaries need their own dynamic loader."""
+    """Write a wrapper script for each MySQL client into the directory `tools`.
+
+    The wrappers are needed because the unpacked Debian binaries must be run with Debian's dynamic loader.
+    """
     tools.mkdir(exist_ok=True, mode=0o755)
     for client in CLIENTS:
         try:

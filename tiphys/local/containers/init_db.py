@@ -42,7 +42,7 @@ class ShellSource:
         self._hidden = {MANIFEST} if users else {MANIFEST, layout.USERS_SQL}
 
     def files(self) -> Mapping[str, int]:
-        """Return the sizes of the visible files, by name."""
+        """Return the size of each dump file by name, except for the hidden files."""
         return {name: size for name, size in self.inner.files().items() if name not in self._hidden}
 
     def open(self, name: str) -> Stream:
@@ -73,7 +73,7 @@ def load_dump(address: str, spec: InitSpec, files: Mapping[str, str], admin: Acc
             name=spec.place.prefix.rpartition("/")[2],
             only=[],
             parallel=threads,
-            # Use a fixed run name, so that a restarted sidecar can detect that the load has already finished.
+            # Use a fixed workflow name, so that a restarted sidecar can detect that the load has already finished.
             workflow=RUN,
         )
         with Session(admin.user, admin.password, address=address) as session:
@@ -107,7 +107,7 @@ def clone(address: str, spec: CloneSpec, password: str, admin: Account) -> bool:
 
 
 def finish_clone(address: str, root: Account, admin: Account, recovery: Account) -> None:
-    """Reset the operator's accounts and drop the donor's metadata when the server has restarted.
+    """Wait for the cloned server to restart, then reset the operator's accounts and drop the donor's metadata.
 
     Like Oracle's sidecar, this function logs in with the new cluster's root password and does not reset that password.
 
@@ -130,6 +130,6 @@ def finish_clone(address: str, root: Account, admin: Account, recovery: Account)
 
 
 def needs_dump(cluster: Mapping[str, Any], pod: str) -> bool:
-    """Return whether to load the dump, which is true only for the first pod of a cluster that was never ONLINE."""
+    """Return whether `pod` must load the `initDB` dump. Only pod 0 does, and only if the cluster was never ONLINE."""
     created = (cluster.get("status") or {}).get("createTime")
     return pod.endswith("-0") and not created and bool((cluster.get("spec") or {}).get("initDB"))

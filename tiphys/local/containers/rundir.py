@@ -17,7 +17,7 @@ def _base() -> Path:
 
 
 def short_link(folder: Path) -> Path:
-    """Return `folder` if its path is short enough for a socket, or otherwise a short symlink to it.
+    """Return a path to `folder` that is short enough for a Unix socket: either `folder` or a symlink to it.
 
     The symlinks are created in a directory private to this user. Dangling symlinks are removed as a side effect.
 

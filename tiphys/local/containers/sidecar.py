@@ -43,9 +43,10 @@ def configure(address: str, socket: str, root: Account, admin: Account, recovery
     A server is already configured if the operator's account can log in. A server is new if root can log in through the
     socket without a password.
 
-    A server that has the metadata of an earlier cluster of the same name is not reconfigured, as with Oracle's operator
-    (9.1.0-2.2.2, `bootstrap` in sidecar_main.py). Such a server keeps its old passwords, so the operator cannot log in.
-    Only the recovery account gets a new password, because MySQL Shell always resets that password.
+    A server may still have the metadata of an earlier cluster of the same name. It is then not reconfigured, as with
+    Oracle's operator (9.1.0-2.2.2, `bootstrap` in sidecar_main.py). Such a server keeps its old passwords, so the
+    operator cannot log in. Only the recovery account gets a new password, because MySQL Shell always resets that
+    password.
 
     Raises:
         ServerNotReady: The server is not responding yet, or cannot be modified in its current state.
@@ -84,7 +85,7 @@ def configure(address: str, socket: str, root: Account, admin: Account, recovery
 def _load_dump(kube: PodsKube, pod: str, root: Account, admin: Account, recovery: Account) -> None:
     """Load the `initDB` data into a new cluster's first server. On failure, the sidecar exits and is restarted."""
     cluster = kube.cluster(kube.get("pods", pod)["metadata"]["labels"][names.LABEL_CLUSTER])
-    # The dump loader is imported late, so that a sidecar with nothing to load does not depend on it.
+    # Import the dump loader only after this check, so that a sidecar with nothing to load does not depend on it.
     if not (cluster["spec"].get("initDB") and pod.endswith("-0")):
         return
     from tiphys.local.containers import init_db

@@ -111,7 +111,7 @@ class DeploymentController:
             await self._caches.kube.event(deployment, "ScalingReplicaSet", message, component="deployment")
 
     async def _delete_old_sets(self, deployment: dict[str, Any], old: list[dict[str, Any]]) -> None:
-        """Delete the empty old ReplicaSets that exceed ``revisionHistoryLimit``."""
+        """Delete old ReplicaSets that have no pods, keeping at most ``revisionHistoryLimit`` of them."""
         limit = deployment["spec"].get("revisionHistoryLimit")
         history_limit = 10 if limit is None else int(limit)
         empty = [

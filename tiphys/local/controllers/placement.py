@@ -92,7 +92,7 @@ def _refusal(pod: Object, node: Object, nodes: Sequence[Object], running: Sequen
     if condition(node, "Ready").get("status") != "True":
         return "node(s) were not ready"
     for taint in (node.get("spec") or {}).get("taints") or []:
-        # Skip the taint of a cordoned node, because cordoning was already checked above.
+        # Skip the `unschedulable` taint, because the check for a cordoned node above already covers it.
         if taint.get("effect") in _EFFECTS and taint["key"] != cordon["key"] and not tolerates(pod, taint):
             return f"node(s) had untolerated taint {{{taint['key']}: {taint.get('value', '')}}}"
     if not _node_matches(pod, node):
@@ -127,7 +127,8 @@ def _affinity_refusal(pod: Object, node: Object, nodes: Sequence[Object], runnin
     domain = _Domains(nodes)
     for term in _terms(pod, "podAffinity"):
         matching = [other for other in running if _term_selects(term, pod, other)]
-        # If pods have affinity to each other, the first pod has no match yet, so allow it on any node.
+        # If a group of pods requires affinity to each other, the first of them has no pod to match.
+        # Allow the first pod of such a group on any node.
         is_first = not matching and _term_selects(term, pod, pod)
         if not is_first and not any(domain.same(term["topologyKey"], node, other) for other in matching):
             return "node(s) didn't match pod affinity rules"
@@ -214,7 +215,7 @@ class _Domains:
         return value is not None and self._labels.get(pod["spec"]["nodeName"], {}).get(key) == value
 
     def counts(self, key: str, pods: Iterable[Object]) -> Counter[str]:
-        """Return the number of pods in each domain, including empty domains."""
+        """Return the number of pods in each topology domain, including empty domains."""
         pod_counts = Counter({node_labels[key]: 0 for node_labels in self._labels.values() if key in node_labels})
         for pod in pods:
             value = self._labels.get(pod["spec"]["nodeName"], {}).get(key)

@@ -21,8 +21,8 @@ class Scheduler:
     def __init__(self, caches: Caches):
         self._caches = caches
         self._queue = WorkQueue()
-        # Pods that have been bound to a node but still appear unscheduled in the cache.
-        # Counting these pods keeps the scheduler from assigning a burst of new pods to the same node.
+        # `_assumed` holds the pods that have been bound to a node but still appear unscheduled in the cache.
+        # The scheduler counts the assumed pods, so that it does not assign a burst of new pods to the same node.
         self._assumed: dict[str, dict[str, Any]] = {}
         self._unschedulable: set[tuple[str, str]] = set()
         self._event_tasks: set[asyncio.Task[None]] = set()
@@ -48,7 +48,7 @@ class Scheduler:
 
     def _cluster_changed(self, change: str, obj: dict[str, Any]) -> None:
         if obj["kind"] == "Node":
-            # Ignore heartbeats, which do not affect scheduling.
+            # Ignore node updates that are only heartbeats, because they do not affect scheduling.
             ready = condition(obj, "Ready").get("status")
             view = (change == "DELETED", ready, obj.get("spec"), obj["metadata"].get("labels"))
             if self._node_views.get(obj["metadata"]["name"]) == view:

@@ -67,7 +67,7 @@ class Engine:
         self.others["ConfigMap"].on_change(self._config_map_changed)
 
     def informers(self) -> list[Informer]:
-        """Return the informers that the caller must run."""
+        """Return the informers that this controller reads from. The caller is responsible for running them."""
         return [*self.others.values(), self.pods.informer, self.workflows]
 
     async def start(self) -> None:
@@ -108,11 +108,12 @@ class Engine:
         key = key_of(workflow)
         written = self._written.get(key)
         if change != "DELETED" and written and version_of(workflow) <= version_of(written):
-            return  # Ignore the watch event for the engine's own write.
+            return  # Ignore the watch event if it only reports a write that the engine made.
         self.queue.add(key)
 
     def _config_map_changed(self, change: str, config_map: Json) -> None:
-        self.locks.serve()  # Retry the waiters, because the ConfigMap may have raised a semaphore's limit.
+        # The ConfigMap may have raised a semaphore's limit, so try again to grant the pending lock requests.
+        self.locks.serve()
 
     def _granted(self, holder: str) -> None:
         namespace, name = holder.split("/")[:2]
@@ -153,7 +154,7 @@ class Engine:
         written = self._written.get(key)
         if written is not None:
             if version_of(written) > version_of(workflow):
-                workflow = written  # The cache is stale, so use the copy that the engine last wrote.
+                workflow = written  # The cache is stale, so use the Workflow as the engine last wrote it.
             else:
                 del self._written[key]
         views = self.pods.views(key, uid)
@@ -183,7 +184,7 @@ class Engine:
         looked_up: set[tuple[str, str, str]] = set()
         fetched: dict[tuple[str, str, str], Json] = {}
         while True:
-            # These attributes are shared by all workflows. This is safe because `advance` never yields to another task.
+            # All workflows share these two attributes, which is safe because `advance` never yields to another task.
             self._cache_misses, self._fetched = set(), fetched
             try:
                 outcome = advance(workflow, views, now, self._lookup(key[0]), self.locks)
@@ -218,7 +219,7 @@ class Engine:
         await self.kube.patch("workflows", meta["name"], patch, meta["namespace"])
 
     async def _apply_outcome(self, key: Key, outcome: Outcome) -> None:
-        """Create and stop pods, and release locks."""
+        """Carry out a reconciliation's outcome by creating pods, stopping pods and releasing locks."""
         await asyncio.gather(*(self.pods.create(key, pod) for pod in outcome.create))
         await asyncio.gather(*(self.pods.stop(key, name) for name in outcome.stop))
         for holder in outcome.release:

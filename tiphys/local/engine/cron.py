@@ -73,7 +73,7 @@ def schedule_text(spec: Json) -> str:
 def adjacent_times(spec: Json, now: datetime) -> tuple[datetime | None, datetime]:
     """Return the most recent scheduled time at or before `now`, and the next scheduled time.
 
-    The most recent time is None if it is further in the past than the search limit.
+    The most recent time is None if it is more than five years ago.
 
     Raises:
         SpecError: A schedule or the time zone is invalid.
@@ -146,7 +146,7 @@ def _condition_holds(cron: Json, now: datetime) -> bool:
     variables = {
         "cronworkflow.name": meta["name"],
         "cronworkflow.namespace": meta.get("namespace"),
-        # Like Argo, provide the labels only as JSON.
+        # Like Argo, provide the labels as one JSON value and not as one variable per label.
         "cronworkflow.labels.json": json.dumps(meta.get("labels") or {}).encode(),
         "cronworkflow.lastScheduledTime": parse_time(last_run) if last_run else None,
         "now": lambda: now,
@@ -155,7 +155,7 @@ def _condition_holds(cron: Json, now: datetime) -> bool:
 
 
 def _due(cron: Json, last: datetime, now: datetime, considered: datetime | None) -> bool:
-    """Return whether a run is still due for the most recent scheduled time, `last`."""
+    """Return whether a run should still be started for `last`, the most recent scheduled time."""
     meta, spec = cron["metadata"], cron["spec"]
     last_run = (cron.get("status") or {}).get("lastScheduledTime")
     last_time = parse_time(last_run or meta["creationTimestamp"])
@@ -201,7 +201,7 @@ def reference_to(workflow: Json) -> Json:
 
 
 def old_runs(spec: Json, children: list[Json]) -> list[str]:
-    """Return the names of the oldest finished runs that exceed the history limits."""
+    """Return the names of the oldest finished Workflows, which exceed the CronWorkflow's history limits."""
     excess = []
     for succeeded, name, default in ((True, "successfulJobsHistoryLimit", 3), (False, "failedJobsHistoryLimit", 1)):
         limit = spec.get(name)
@@ -275,7 +275,7 @@ class CronController:
             return None
         written = self._written.get(key)
         if written is not None and version_of(written) > version_of(cron):
-            cron = written  # The cache is stale, so use the copy that this controller last wrote.
+            cron = written  # The cache is stale, so use the CronWorkflow as this controller last wrote it.
         uid, now = cron["metadata"]["uid"], datetime.now(UTC)
         children = [self.workflows.objects[run] for run in self._runs.get(key, ()) if run in self.workflows.objects]
         actions = plan(cron, children, now, self._considered.get(uid))

@@ -108,7 +108,7 @@ class _TemplateRun:
         self.context, self.inputs, self.variables = context, inputs, variables
 
     def begin(self, name: str, kind: str, phase: str) -> Json:
-        """Return the node, creating it with its inputs if it does not exist."""
+        """Return the workflow node `name`. If the node does not exist, create it with the template's inputs."""
         node = self.run.node(name)
         if node is None:
             node = self.run.add(name, kind, self.ref, self.place, phase)
@@ -152,7 +152,7 @@ class _TemplateRun:
                 return node
 
     def once(self, name: str, extra: Mapping[str, Any], deadline: datetime | None = None) -> Json:
-        """Run the template as the node `name`."""
+        """Run one attempt of the template in the workflow node `name`."""
         if "steps" in self.template:
             node = self.begin(name, "Steps", "Running")
             limit = self.template.get("parallelism")
@@ -226,7 +226,7 @@ class _TemplateRun:
         return node
 
     def time_left(self, node: Json | None, deadline: datetime | None) -> tuple[int | None, str]:
-        """Return the pod's remaining time in seconds, and a failure message.
+        """Return the time left until the pod's deadline in seconds, and a failure message for the pod's node.
 
         The time is None if there is no deadline. The message is empty unless the deadline has passed.
         """

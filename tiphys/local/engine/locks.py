@@ -50,7 +50,7 @@ class Locks:
         if holder not in self.waiters:
             self._count += 1
             # Timestamps have one-second resolution, so break ties by workflow name for a stable order across restarts.
-            # Waiters within one workflow are served in order of arrival.
+            # Lock requests from the same workflow are served in order of arrival.
             workflow = "/".join(holder.split("/")[:2])
             self.waiters[holder] = Waiter(holder, keys, (-priority, created, workflow, self._count))
 
@@ -108,7 +108,7 @@ class Locks:
     def _limit_now(self, key: str) -> int:
         """Return a lock's limit, or 0 if the limit is unknown.
 
-        A limit of 0 keeps the waiters queued until the real limit can be read again.
+        With a limit of 0, requests for the lock stay queued until its real limit can be read again.
         """
         try:
             return self.limit(key)
@@ -116,7 +116,7 @@ class Locks:
             return 0
 
     def everybody(self) -> set[str]:
-        """Return all holders and waiters."""
+        """Return the names of all workflows and nodes that hold a lock or are waiting for one."""
         return {holder for holders in self.holders.values() for holder in holders} | set(self.waiters)
 
     def keys_of(self, holder: str) -> list[str]:

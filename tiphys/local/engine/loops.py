@@ -17,8 +17,8 @@ from tiphys.local.engine.substitute import substitute
 def expand(step: Json, scope: Variables) -> list[tuple[Json, Variables]]:
     """Expand a step into one step per `withParam` item, and return each step with its variables.
 
-    A step without `withParam` is returned unchanged. A step with an empty list is also returned unchanged, and the
-    caller must skip it.
+    A step without `withParam` is returned unchanged. A step whose `withParam` list is empty is also returned unchanged,
+    and the caller must skip it.
 
     Raises:
         SpecError: The value of `withParam` is not a JSON list.

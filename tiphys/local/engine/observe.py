@@ -12,7 +12,7 @@ from tiphys.local.engine.model import OUTPUTS, Json, PodView, SpecError, fulfill
 from tiphys.local.engine.run import Run
 
 DEADLINE_MARGIN = timedelta(seconds=2)
-"""How long the engine waits after a pod's deadline for the kubelet to terminate it, before stopping the pod itself."""
+"""Time that the kubelet has to terminate a pod after its deadline. After that, the engine stops the pod."""
 
 
 def observe(run: Run) -> None:

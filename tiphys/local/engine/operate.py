@@ -123,7 +123,7 @@ def _label(workflow: Json, spec: Json, variables: Mapping[str, object]) -> None:
 def _operate(run: Run) -> None:
     status = run.status
     # The `Terminate` strategy fails a workflow that is still waiting for a lock, but `Stop` does not.
-    # Argo does the same in `releaseLocksForPendingShuttingdownWfs`.
+    # Argo distinguishes `Terminate` from `Stop` in the same way, in `releaseLocksForPendingShuttingdownWfs`.
     started = "startedAt" in status
     if not started and run.shutdown and run.shutdown != "Stop":
         _end(run.workflow, "Failed", f"Stopped with strategy '{run.shutdown}'", run.now)
@@ -205,7 +205,7 @@ def _exit_handler(run: Run) -> Json | None:
     name = f"{run.name}.onExit"
     if hook is None or (run.node(name) is None and not run.may_execute(True)):
         return None
-    # Like Argo, JSON-encode the list twice, so that the value can be embedded in a JSON document.
+    # Like Argo, JSON-encode the list of failures twice, so that the value can be embedded in a JSON document.
     failures = json.dumps(run.failures() or None, separators=(",", ":"), ensure_ascii=False)
     run.globals["workflow.failures"] = json.dumps(failures, ensure_ascii=False)
     ref = {key: hook[key] for key in ("template", "templateRef") if key in hook}

@@ -112,4 +112,4 @@ APPLY: dict[str, Callable[[Any, Any], Any]] = {
     "%": _modulo,
     "**": _checked(_require_numbers, "**", lambda a, b: float(a) ** b),
 }
-"""Implementations of the binary operators that evaluate both operands."""
+"""Implementations of the binary operators that do not short-circuit."""

@@ -180,5 +180,5 @@ class PodManager:
         return len(finished) == len(pods)
 
     def forget(self, key: Key) -> None:
-        """Forget the pods that the API server rejected, once their workflow has completed."""
+        """Forget which of a workflow's pods the API server rejected. Call this when the workflow has completed."""
         self._refused.pop(key, None)

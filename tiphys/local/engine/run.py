@@ -17,11 +17,11 @@ from tiphys.local.engine.supported import check_spec, without_nulls
 
 
 class NodeError(Exception):
-    """A node could not be run and has been marked as Error. The parent node fails with the same message."""
+    """A workflow node could not be run and has been marked as Error. Its parent fails with the same message."""
 
 
 class ParallelismReached(Exception):
-    """A parallelism limit was reached, so the node was not created and must wait."""
+    """A parallelism limit was reached, so a workflow node cannot be created yet."""
 
 
 @dataclass(frozen=True)
@@ -66,7 +66,7 @@ class Run:
         """
         status = workflow.get("status") or {}
         copied = {key: value for key, value in status.items() if key != "storedWorkflowTemplateSpec"}
-        # Copy through JSON, which is several times faster than `copy.deepcopy`.
+        # Copy by encoding and decoding JSON, which is several times faster than `copy.deepcopy`.
         metadata, copied = json.loads(json.dumps([workflow["metadata"], copied]))
         if "storedWorkflowTemplateSpec" in status:
             copied["storedWorkflowTemplateSpec"] = status["storedWorkflowTemplateSpec"]
@@ -153,7 +153,7 @@ class Run:
         return [self.nodes[key] for key in node.get("children") or [] if key in self.nodes]
 
     def outbound(self, node: Json) -> list[Json]:
-        """Return the nodes at which the subtree of `node` ends. They become the parents of the next step group."""
+        """Return the outbound (final) nodes of `node`, which become the parents of the next step group."""
         if node["type"] in ("Pod", "Skipped", "Suspend"):
             return [node]
         if node["type"] == "Retry":
@@ -183,7 +183,7 @@ class Run:
                 self.globals[f"workflow.outputs.{part}.{published['name']}"] = value
 
     def resolve(self, ref: Json, context: str) -> tuple[Json, str]:
-        """Return the template that a step refers to, and the context for resolving template names inside that template.
+        """Return the template that a step refers to, and the template's context (see `Place.context`).
 
         An external template is stored in the workflow's status on first use, so later edits do not affect the run.
 
@@ -227,14 +227,14 @@ class Run:
         """Raise ParallelismReached if the enclosing Steps node's parallelism limit does not allow another node."""
         if place.limit is None:
             return
-        # Do not count retry attempts or step groups, because each step is already counted by its own node.
+        # Count each step once, by skipping the nodes of retry attempts and step groups.
         siblings = [node for node in self._active() if node.get("boundaryID") == place.boundary]
         active = [node for node in siblings if node["type"] != "StepGroup" and not node.get("nodeFlag")]
         if len(active) >= place.limit:
             raise ParallelismReached
 
     def _active(self) -> list[Json]:
-        """Return the unfinished nodes, excluding those that are waiting for a lock."""
+        """Return the workflow's unfinished nodes, except for nodes that are waiting for a lock."""
         return [
             node
             for node in self.nodes.values()

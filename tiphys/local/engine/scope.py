@@ -134,8 +134,8 @@ def reference(text: str) -> str | None:
 def resolve_arguments(arguments: Json | None, variables: Mapping[str, Any]) -> Json:
     """Return a step's arguments with all variables substituted.
 
-    An argument is omitted if its whole value is a reference to an unset output of a skipped step. As in Argo, the
-    input's default then applies.
+    A skipped step's output is unset unless it has a default. An argument that consists only of a reference to such an
+    output is omitted. As in Argo, the input's default then applies.
 
     Raises:
         UnresolvedError: A variable cannot be resolved, or an argument uses valueFrom.

@@ -64,7 +64,8 @@ def _published_variables(run: Run, child_name: str, step: Json, inner: Place) ->
         try:
             template, _ = run.resolve(step, inner.context)
         except SpecError:
-            template = None  # Tolerate a missing template, because the step may have been skipped.
+            # Tolerate a missing template, because a skipped step may refer to a template that does not exist.
+            template = None
     attempts = run.children(child) if child["type"] == "Retry" else []
     result = {**attempts[-1], "id": child["id"]} if attempts else child
     return step_variables(step["name"], result, template)

@@ -1,4 +1,4 @@
-"""Tokenizer for the expression languages, which produces numbers, strings, names and operators."""
+"""Split an expression or a `when` condition into tokens: numbers, strings, names and operators."""
 
 from __future__ import annotations
 

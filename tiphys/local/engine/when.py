@@ -27,7 +27,7 @@ class WhenParser(Parser):
         return value
 
     def operand(self) -> Evaluate:
-        """Parse a value. Comma-separated values in parentheses form a list."""
+        """Parse one operand of a `when` condition. Comma-separated values in parentheses form a list."""
         if self.token.kind == "number":
             number = float(self.next_token().text)
             return lambda env: number

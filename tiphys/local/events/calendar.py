@@ -111,7 +111,7 @@ def parse(spec: dict[str, Any]) -> Calendar:
     persistence = spec.get("persistence") or {}
     catch_up, config_map = persistence.get("catchup") or {}, persistence.get("configMap") or {}
     if persistence and not config_map.get("name"):
-        # Require a ConfigMap, because Argo Events silently disables persistence and catch-up without one.
+        # Require a ConfigMap name, because Argo Events silently disables persistence and catch-up if it is missing.
         raise CalendarError("persistence.configMap.name: missing; persistence requires a ConfigMap")
     limit = catch_up.get("maxDuration")
     calendar = Calendar(

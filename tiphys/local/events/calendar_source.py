@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 LONGEST_SLEEP = timedelta(seconds=30)
 """Maximum time to sleep before checking the clock again, in case the system was suspended or the clock changed."""
 PAUSE = 2.0
-"""Seconds between attempts of an operation that is retried until it succeeds."""
+"""Seconds to wait before a calendar retries a failed operation. It retries until the operation succeeds."""
 
 
 class CalendarSource:
@@ -92,7 +92,8 @@ class CalendarSource:
         """
         calendar, uid = source.calendar, source.source["metadata"]["uid"]
         async with self._writing[uid, source.event]:
-            # Wait for any write in progress. Otherwise the event being written would be missed and emitted twice.
+            # Take the lock to wait for any calendar event that is still being stored.
+            # An event that is not in the store yet would look missed and would be emitted a second time.
             recorded = self._store.last_calendar_event(uid, source.event)
         times = [datetime.fromtimestamp(recorded.time, UTC)] if recorded is not None else []
         if calendar.config_map and (published := await self._read_last_event_time(source)):
@@ -106,7 +107,7 @@ class CalendarSource:
         return last
 
     async def _trigger(self, source: CalendarEndpoint, event_time: datetime) -> None:
-        """Store the workflows that the event at `event_time` triggers, and record the event."""
+        """Store the calendar event that is due at `event_time`, together with the workflows that it triggers."""
         namespace, name = key_of(source.source)
         event = source.calendar.event(event_time)
         workflows = []
@@ -141,7 +142,7 @@ class CalendarSource:
         self._worker.wake()
 
     async def _read_last_event_time(self, source: CalendarEndpoint) -> datetime | None:
-        """Return the time of the last event from the ConfigMap, or None if none is recorded.
+        """Return the time of the calendar's last event from its persistence ConfigMap, or None if none is recorded.
 
         If the ConfigMap does not exist and createIfNotExist is not set, wait until it is created.
         """
@@ -167,7 +168,10 @@ class CalendarSource:
             await asyncio.sleep(PAUSE)
 
     async def _publish_last_event(self, source: CalendarEndpoint, event: Object) -> None:
-        """Write the last event to the ConfigMap, where users can see it and Argo Events can use it for catch-up."""
+        """Write a calendar's last event to its persistence ConfigMap.
+
+        Users can see the event there, and Argo Events can use it to catch up on missed events.
+        """
         calendar, (namespace, name) = source.calendar, key_of(source.source)
         config_map_name, data = str(calendar.config_map), {f"{name}.{source.event}": json.dumps(event)}
         meta = {"name": config_map_name, "namespace": namespace}

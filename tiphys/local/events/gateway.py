@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 BODY_SECONDS = 10.0
 """Timeout for receiving a request body."""
 LOOK_SECONDS = 1.0
-"""Timeout for asking the API server whether a Workflow with the requested name already exists."""
+"""Timeout for asking the API server whether a triggered Workflow's name is already in use."""
 
 
 class HttpProblem(Exception):
@@ -88,7 +88,8 @@ class Gateway:
             return await self._accept(endpoint, event)
         except EventIgnored as ignored:
             if endpoint.is_github or endpoint.metadata.get("may-be-ignored") == "true":
-                # These sources routinely send events that match no filter, such as GitHub pings or resolved alerts.
+                # Accept an event that matches no filter, because this webhook's sender routinely sends such events.
+                # For example, GitHub sends pings, and alerting systems send resolved alerts.
                 return {"ignored": ignored.reason}
             raise HttpProblem(400, ignored.reason) from ignored
 

@@ -53,7 +53,9 @@ def look_up(value: Any, path: str) -> Any:
 
 
 def set_value(target: Any, path: str, value: Any) -> None:
-    """Set the value at `path`, creating parent objects as needed. An index equal to a list's length appends.
+    """Set the value at `path`, creating parent objects as needed.
+
+    If a list index equals the list's length, the value is appended to the list.
 
     Raises:
         PathError: An index is out of range, or the path passes through a scalar.

@@ -152,7 +152,7 @@ class Directory:
 
     @property
     def informers(self) -> list[Informer]:
-        """The informers that the caller must run and wait for."""
+        """The informers that feed the routing table. The caller must run them and wait for them to sync."""
         return [self._sources, self._sensors, self._templates, self._secrets]
 
     def sensors(self, namespace: str) -> list[Object]:
@@ -190,7 +190,7 @@ class Directory:
     async def _find(self, informer: Informer, resource: str, namespace: str, name: str) -> Object | None:
         found = informer.objects.get((namespace, name))
         if found is None:
-            # Query the API server, in case the object is too new to be in the cache.
+            # Query the API server, in case the Secret or WorkflowTemplate is too new to be in the cache.
             try:
                 found = await self._kube.get(resource, name, namespace)
             except NotFound:

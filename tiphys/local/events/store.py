@@ -121,7 +121,7 @@ class Store:
         self._database.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;" + _SCHEMA)
         columns = {row[1] for row in self._database.execute("PRAGMA table_info(accepted)")}
         for column in ("letter", "delivery"):
-            if column not in columns:  # Migrate a database that an older version created.
+            if column not in columns:  # Migrate a database that an older version of Tiphys created.
                 self._database.execute(f"ALTER TABLE accepted ADD COLUMN {column} TEXT")
         self._database.execute(
             "DELETE FROM accepted WHERE created IS NOT NULL AND accepted < ?", (time.time() - KEEP_SECONDS,)
@@ -146,7 +146,7 @@ class Store:
         dead_letter: dict[str, Any] | None = None,
         delivery: dict[str, Any] | None = None,
     ) -> Accepted:
-        """Store a Workflow under its own name, or under a name generated from its `generateName`.
+        """Store a Workflow for later creation, generating its name from `generateName` if it has no name.
 
         After this method returns, either the Workflow or its dead letter will eventually be created. A name that was
         already accepted is not stored again.
@@ -179,7 +179,7 @@ class Store:
         return await future
 
     def find(self, namespace: str, name: str) -> str | None:
-        """Return the fingerprint of the Workflow accepted under a name, or None."""
+        """Return the fingerprint of the stored Workflow with the given name, or None if there is no such Workflow."""
         return _find(self._reader, namespace, name)
 
     def waiting(self) -> list[PendingWorkflow]:

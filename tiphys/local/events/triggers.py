@@ -28,7 +28,7 @@ class EventRefused(Exception):
 
 
 class EventIgnored(EventRefused):
-    """A valid event was filtered out by every Sensor that listens for it, and no filter gave a reason."""
+    """A valid event did not pass the filters of any Sensor, and the filters gave no reason for rejecting it."""
 
 
 @dataclass(frozen=True)

@@ -171,7 +171,7 @@ class Worker:
         return None
 
     async def _compare_existing(self, resource: str, body: dict[str, Any], reason: str) -> Failure | None:
-        """Return None if the existing object with the same name matches `body`, or a `Failure` otherwise.
+        """Compare `body` with the existing object of the same name. Return None if they match, or else a `Failure`.
 
         A match means that an earlier attempt already created the object, for example just before a crash.
         """

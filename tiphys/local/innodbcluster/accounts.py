@@ -83,10 +83,10 @@ def recovery_statements(recovery: Account) -> list[Statement]:
 
 
 def create_local(session: Session, statements: list[Statement]) -> None:
-    """Run some or all of `local_statements` on a server that is not in a group.
+    """Run account statements (see `local_statements`) on a server that is not in a group.
 
-    Binary logging is disabled because each server creates these accounts itself. If logged, they would be errant
-    transactions and the group would reject the server. Do not use this function on a member of a running group.
+    Binary logging is disabled because each server creates these accounts itself. Logged statements would be errant
+    transactions, and the group would reject the server. Do not use this function on a member of a running group.
     """
     session.run("SET sql_log_bin=0", "SET GLOBAL super_read_only=OFF", "SET GLOBAL read_only=OFF")
     for statement, values in statements:
@@ -103,7 +103,8 @@ def refuse_earlier_cluster(session: Session, group_name: str) -> None:
     try:
         found = session.rows(f"SELECT cluster_id FROM {SCHEMA}.clusters WHERE cluster_id <> %s", (group_name,))
     except SqlError as error:
-        if error.errno not in (1049, 1146):  # These codes mean that the metadata schema or its table does not exist.
+        # Errors 1049 and 1146 mean that the metadata schema or its `clusters` table does not exist.
+        if error.errno not in (1049, 1146):
             raise
         return
     if found:

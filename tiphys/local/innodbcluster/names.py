@@ -14,13 +14,13 @@ LABEL_BACKUP = "tiphys.dev/mysqlbackup"
 """Label on a backup pod that contains the name of its MySQLBackup."""
 ANNOTATION_MEMBERSHIP = "mysql.oracle.com/membership-info"
 ANNOTATION_CREATION = "kopf.zalando.org/on_pod_create"
-"""Annotation in which kopf, the operator's framework, tracks a server pod's setup until it is complete."""
+"""Pod annotation that is present while a server is being set up. Oracle's operator writes it through kopf."""
 ANNOTATION_BOOTSTRAP = "tiphys.dev/bootstrap"
 """InnoDBCluster annotation that records which server is about to bootstrap the group. See `reboot`."""
 ANNOTATION_REBOOT = "tiphys.dev/rebooted-at"
 """InnoDBCluster annotation with the Unix time at which the group was last bootstrapped."""
 ANNOTATION_SPEC = "tiphys.dev/created-with"
-"""InnoDBCluster annotation that records the versions in the cluster's pod templates."""
+"""InnoDBCluster annotation that records the MySQL and Router versions last applied to the pod templates."""
 FINALIZER_MEMBER = "mysql.oracle.com/membership"
 FINALIZER_CLUSTER = "mysql.oracle.com/cluster"
 FINALIZER_KOPF = "kopf.zalando.org/KopfFinalizerMarker"
@@ -51,7 +51,7 @@ ROUTER_RO_PORT = 6447
 ROUTER_SPLIT_PORT = 6450
 
 AWS_FOLDER = "/mysqlsh/.aws"
-"""The ``.aws`` directory in the home directory of Oracle's image, where S3 clients look for their files."""
+"""Path of the ``~/.aws`` directory in Oracle's image. S3 clients read their configuration and credentials there."""
 
 POD = {
     "POD_NAME": "metadata.name",

@@ -24,8 +24,8 @@ def node_number(name: str) -> int:
 class Addresses:
     """The pod address pools of all nodes.
 
-    Each pool's position is saved in a file, so that a restarted kubelet does not reuse a recently released address.
-    Clients may still have connections or cache entries for such an address.
+    The last address allocated from each pool is saved in a file, so that a restarted kubelet does not reuse a recently
+    released address. Clients may still have connections or cache entries for such an address.
     """
 
     def __init__(self, settings: Settings):

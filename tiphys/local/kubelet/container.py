@@ -78,7 +78,8 @@ class Container:
         self._process: ContainerProcess | None = None
         self._probes: asyncio.Task[None] | None = None
         self._stopping = asyncio.Event()
-        # A failed probe stops the container in a separate task, because stopping it cancels the probe task.
+        # `_killer` is the task that stops the container after a failed probe.
+        # The probe task cannot stop the container itself, because a stop cancels the probe task.
         self._killer: asyncio.Task[None] | None = None
         self.state: dict[str, Any] = {
             "waiting": {"reason": "PodInitializing" if pod["spec"].get("initContainers") else "ContainerCreating"}
@@ -170,7 +171,7 @@ class Container:
             except OSError as error:
                 problem = str(error)
         if problem:
-            # Like a container runtime, record exit code 128 and let the restart policy decide what happens next.
+            # Like a container runtime, record a failed start as exit code 128. The restart policy then applies.
             self._process = None
             message = f"failed to start container {self.name!r}: {problem}"
             self.record.end(Exit(128, time.time()), "StartError", message)
@@ -208,11 +209,11 @@ class Container:
         self._view.changed()
 
     async def _discard_unstarted_run(self) -> None:
-        """Discard the latest container run if the previous kubelet exited between recording and starting that run."""
+        """Discard the latest recorded container start if the previous kubelet exited before performing it."""
         container_id = self.record.container_id
         if ContainerProcess.began(self._base, container_id):
             return
-        # The run's wrapper script may be about to start the program, so kill the script before checking again.
+        # The container's wrapper script may be about to start the program, so kill the script and check again.
         await ContainerProcess(self._base, container_id, 0, self.record.started_at).clean()
         if not ContainerProcess.began(self._base, container_id):
             self.record.undo()
@@ -291,7 +292,7 @@ class Container:
             failure = "" if exit_task.done() else "timed out at the end of the grace period"
         if failure:
             self._view.event("FailedPreStopHook", f"preStop hook of container {self.name} failed: {failure}", "Warning")
-        # Like Kubernetes, give the process two seconds to handle SIGTERM if the hook used up the grace period.
+        # Like Kubernetes, give the process two seconds to handle SIGTERM if the preStop hook used up the grace period.
         deadline.at = max(deadline.at, time.monotonic() + 2.0) if not deadline.left() else deadline.at
 
     async def _run_hook(self, hook: Mapping[str, Any], seconds: float) -> str:

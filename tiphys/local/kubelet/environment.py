@@ -46,8 +46,9 @@ def names_services(container: Object) -> bool:
 def service_variables(services: Iterable[Object]) -> dict[str, str]:
     """Return the host and port variables that Kubernetes defines for Services, such as ``DEMO_SERVICE_HOST``.
 
-    The local kubelet uses them only to expand references in a container's own ``env``. The local platform has no DNS,
-    so these variables let one manifest address a Service both locally and on a real cluster.
+    The local kubelet does not export these variables. It only expands references to them in a container's ``env``. The
+    local platform has no DNS, so such a reference lets the same manifest reach a Service both locally and on a real
+    cluster.
     """
     variables: dict[str, str] = {}
     for service in services:

@@ -86,7 +86,8 @@ def launch(
             )
         return Launch(resolved["command"] + resolved["args"])
     if image.startswith(MYSQL):
-        from tiphys.local.containers import images  # Imported lazily, because most pods do not need it.
+        # Import this module lazily, because only pods with MySQL images need it.
+        from tiphys.local.containers import images
 
         return images.launch(resolved, dict(pod), dict(mounts), home)
     raise UnknownImage(image)

@@ -32,7 +32,7 @@ class Kubelet:
         self._workers: dict[str, PodWorker] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._ended: dict[str, asyncio.Event] = {}
-        # Kill leftover processes before starting pods, because they may use the same volumes and addresses.
+        # Pods start only after leftover processes are killed, because those may use the same volumes and addresses.
         self._started = False
 
     async def run(self) -> None:

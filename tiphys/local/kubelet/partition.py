@@ -27,12 +27,13 @@ SCAN_SECONDS = 0.004
 WALK_SECONDS = 0.025
 """Interval between searches for new processes in isolated pods."""
 SETTLED_SECONDS = 1.0
-"""Age in seconds at which a process without a pod's environment variable is assumed not to belong to a pod.
+"""Age in seconds after which a process's environment is considered final.
 
-A younger process is checked again later, because it gets the pod's environment only when it calls exec.
+The environment shows which pod a process belongs to. A new process gets its pod's environment only when it calls exec,
+so a younger process that matches no pod is checked again later.
 """
 HELD = 150
-"""Maximum number of an isolated pod's sockets that the kubelet keeps open. See `_Partition.held_sockets`."""
+"""Maximum number of socket duplicates that the kubelet keeps per isolated pod. See `_Partition.held_sockets`."""
 HEAL_PAUSES = (0.0, 0.05, 0.5)
 """Delays in seconds before the successive passes that remove the TCP-MD5 keys from a pod's sockets.
 
@@ -53,7 +54,7 @@ def key_of(uid: str) -> bytes:
 
 @dataclass
 class _Partition:
-    """The state of one isolated pod.
+    """The state of one pod that is isolated from the network.
 
     Attributes:
         held_sockets: Duplicates of the pod's connected sockets, by inode. If the process closes its descriptor, the
@@ -102,20 +103,20 @@ class PartitionEnforcer:
             self._requested = dict(addresses)
             self._errors = {uid: error for uid, error in self._errors.items() if uid in addresses}
             keys.update({address: key_of(uid) for uid, address in addresses.items() if address})
-            # Start a thread even if no pod is to be isolated, in case a crashed thread left pods isolated.
+            # Start the thread even with no pod to isolate, because a crashed thread may have left pods isolated.
             if (addresses or self._partitions) and (self._thread is None or not self._thread.is_alive()):
                 self._thread = threading.Thread(target=self._run, name="partition-enforcer", daemon=True)
                 self._thread.start()
             self._changed.notify_all()
 
     def settle(self, seconds: float = 30.0) -> dict[str, str]:
-        """Wait for the last `set` call to take effect. Return the error of each pod that cannot be isolated, by UID."""
+        """Wait for the last `set` call to take effect. Return an error message by UID for each pod that failed."""
         with self._lock:
             self._changed.wait_for(self._settled, seconds)
             return dict(self._errors)
 
     def close(self) -> None:
-        """Stop the thread. Isolated pods stay isolated until the next kubelet takes over."""
+        """Stop the scanning thread. Isolated pods stay isolated until the next kubelet takes over."""
         with self._lock:
             self._closed = True
             self._changed.notify_all()
@@ -133,11 +134,14 @@ class PartitionEnforcer:
                 count += _unsign_all(pids)
             healed += count
             if not count and not pause:
-                break  # Skip the later passes if the first pass found no keys, which is the usual case.
+                break  # If the first pass found no TCP-MD5 keys to remove, which is usual, skip the other passes.
         return healed
 
     def obstacle(self, uid: str) -> str:
-        """Return the reason why a pod cannot be isolated, or an empty string if it can be or has no processes."""
+        """Return the reason why a pod cannot be isolated from the network, or an empty string if none is found.
+
+        Permission to access the pod's sockets can be checked only if the pod has processes.
+        """
         try:
             with socket.socket() as test_socket:
                 tcp_md5.sign(test_socket, b"trial")
@@ -175,7 +179,7 @@ class PartitionEnforcer:
             for partition in [*self._partitions.values(), *new]:
                 self._scan(partition)
             if new:
-                # Track a pod even if isolating it failed partway, so that the next iteration removes its TCP-MD5 keys.
+                # Track the new pods even if isolating them failed partway, so that their TCP-MD5 keys can be removed.
                 with self._lock:
                     self._partitions |= {partition.uid: partition for partition in new}
                     self._changed.notify_all()
@@ -184,7 +188,7 @@ class PartitionEnforcer:
                     self._changed.wait(SCAN_SECONDS)
 
     def _find_processes(self, new: list[_Partition]) -> None:
-        """Update the PIDs of the isolated pods, skipping processes that are known to be unrelated."""
+        """Update the PIDs of the isolated pods, skipping processes that are known to belong to no isolated pod."""
         partitions = {partition.uid: partition for partition in [*self._partitions.values(), *new]}
         if new:
             self._other_pids.clear()
@@ -221,7 +225,7 @@ class PartitionEnforcer:
             with self._lock:
                 self._errors[partition.uid] = str(error)
                 self._changed.notify_all()
-        except OSError as error:  # An error such as "too many open files" is only logged, and the next scan retries.
+        except OSError as error:  # Only log an error such as "too many open files", because the next scan tries again.
             log.error("partition-scan-failed", extra={"uid": partition.uid, "error": str(error)})
 
     def _sign(self, partition: _Partition, inode: int, connection: socket.socket, key: bytes) -> None:

@@ -89,7 +89,10 @@ class PodWorker:
         self._request_stop(0.0)
 
     async def run(self, predecessor_ended: asyncio.Event | None = None) -> None:
-        """Run the pod to completion and remove its directory. Containers start only after `predecessor_ended` is set.
+        """Run the pod to completion and remove its directory.
+
+        Containers start only after `predecessor_ended` is set, which signals that an earlier pod with the same name has
+        stopped.
 
         If the task is cancelled because the kubelet is exiting, the processes keep running for the next kubelet to
         adopt.
@@ -170,7 +173,8 @@ class PodWorker:
         self._stopped = True
         containers = [*self._init, *self._main]
         await asyncio.gather(*(container.stop(deadline) for container in containers))
-        # If no container is running, `run_task` may be stuck waiting to start one. Cancel it after a second.
+        # If no container is running, `run_task` may be stuck waiting to start a container.
+        # Give `run_task` one second to finish, and then cancel it.
         if not any("running" in container.state for container in containers):
             finished, _ = await asyncio.wait({run_task}, timeout=1.0)
             if not finished:
@@ -207,7 +211,8 @@ class PodWorker:
             except (Unreachable, TimeoutError):
                 if cached is None:
                     raise
-                return cached  # Use the cached copy, so that containers can restart during an API server outage.
+                # Use the cached ConfigMap or Secret, so that containers can restart during an API server outage.
+                return cached
             self._fetched[reference] = obj
             return obj
 
@@ -225,7 +230,8 @@ class PodWorker:
             except NotFound:
                 self._removed.set()
             except ApiError as error:
-                if error.status == 409:  # The UID does not match, so this pod has been deleted and replaced.
+                # A 409 means that the UID has changed, so this pod was deleted and another pod now has its name.
+                if error.status == 409:
                     self._removed.set()
                     return
                 log.info("pod-removal-delayed", extra={"pod": "/".join(self.key), "error": str(error)})

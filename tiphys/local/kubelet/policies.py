@@ -47,7 +47,10 @@ def not_enforced(policy: Object) -> str:
 
 
 def cut_off(policies: Collection[Object], pods: Collection[Object], nodes: Collection[str]) -> dict[str, Object]:
-    """Return the unfinished pods on `nodes` that are selected by an enforceable policy, keyed by UID."""
+    """Return the pods to isolate, by UID.
+
+    These are the unfinished pods on `nodes` that an enforceable NetworkPolicy selects.
+    """
     selected = {}
     enforced = [policy for policy in policies if not not_enforced(policy)]
     for pod in pods:

@@ -15,7 +15,9 @@ _MARK = f"{CONTAINER_VARIABLE}=".encode()
 
 
 def members(container_id: str, session: int | None = None) -> list[int]:
-    """Return the running PIDs that have the container's ID in their environment or belong to its session.
+    """Return the PIDs of a container's running processes.
+
+    A process belongs to the container if it has the container's ID in its environment or is in the container's session.
 
     Both checks are needed, because a daemon can leave the session and a process can clear its environment.
     """

@@ -39,7 +39,7 @@ class StatusWriter:
             self.mark()
 
     def mark(self) -> None:
-        """Signal that the status may have changed."""
+        """Signal that the pod's status may have changed and should be published again."""
         self._idle.clear()
         self._dirty.set()
 

@@ -15,7 +15,7 @@ from tiphys.local.kubelet.status import timestamp
 log = logging.getLogger(__name__)
 
 _TRANSIENT_FIELDS = ("_path", "next_pause", "resume_at")
-"""Fields that are not saved to the file."""
+"""Fields of `ContainerRecord` that are not saved to disk."""
 
 
 @dataclass
@@ -46,8 +46,9 @@ class ContainerRecord:
     def load(cls, base: Path) -> ContainerRecord:
         """Read the record from ``<base>.run.json``, or return an empty record if the file does not exist.
 
-        If the file is corrupt, the latest run is recovered from the shim's file. This lets the kubelet adopt a
-        container that is still running, instead of starting a second instance on the same volumes.
+        If the file is corrupt, the container ID and start time are recovered from the file that the container's wrapper
+        script wrote. This lets the kubelet adopt a container that is still running, instead of starting a second
+        instance on the same volumes.
         """
         path = Path(f"{base}.run.json")
         try:
@@ -62,14 +63,14 @@ class ContainerRecord:
             return cls(container_id, started_at, _path=path)
 
     def save(self) -> None:
-        """Write the record to its file atomically."""
+        """Write the container's record to its file atomically."""
         values = {key: value for key, value in asdict(self).items() if key not in _TRANSIENT_FIELDS}
         temporary = self._path.with_suffix(".tmp")
         temporary.write_text(json.dumps(values))
         temporary.replace(self._path)
 
     def begin(self, container_id: str, now: float) -> None:
-        """Record that a run is about to start."""
+        """Record that the container is about to be started or restarted."""
         if self.container_id:
             self.restarts += 1
             self.last = self.terminated
@@ -77,14 +78,14 @@ class ContainerRecord:
         self.save()
 
     def undo(self) -> None:
-        """Revert `begin`, for a run that was recorded but never started because the kubelet exited first."""
+        """Revert `begin`, if the kubelet exited after recording a container start but before performing it."""
         self.restarts -= 1 if self.last else 0
         self.container_id = (self.last or {}).get("containerID", "")
         self.terminated = self.last
         self.save()
 
     def end(self, ended: Exit, reason: str = "", message: str = "") -> None:
-        """Record the run's exit status and the earliest time at which the container may restart."""
+        """Record the container's exit status and the earliest time at which it may restart."""
         unknown = "" if ended.known else "ContainerStatusUnknown"
         self.terminated = {
             "exitCode": ended.code,

@@ -22,10 +22,10 @@ from tiphys.local.process.launch import Launch, main_pid
 from tiphys.local.process.proc_stat import is_running, parse_stat
 
 # This wrapper script (the shim) traps signals, so that it survives a signal sent to the whole process group.
-# Ignoring the signals instead of trapping them would make the container's program ignore them too.
-# The shim discards its own stderr to keep the shell's "Killed" message out of the container log.
+# The script does not ignore the signals, because the container's program would inherit that setting.
+# The wrapper script discards its stderr to keep the shell's "Killed" message out of the container log.
 # The program runs in a subshell, because dash would otherwise write "Killed" to the program's stderr.
-# The script uses only shell builtins, because the container's PATH may not contain the standard tools.
+# The wrapper script uses only shell builtins, because the container's PATH may not contain the standard tools.
 _SHIM = r"""
 base=$1 id=$2; shift 2
 trap : TERM INT HUP QUIT
@@ -39,7 +39,10 @@ printf '%s\n' "$?" >"$base.exit"
 _SWEEPER = Sweeper()
 
 UNKNOWN_EXIT = 255
-"""Exit code reported if the shim was killed before recording one (ContainerStatusUnknown in Kubernetes)."""
+"""Exit code reported if the wrapper script was killed before it recorded the program's exit code.
+
+Kubernetes calls this case ContainerStatusUnknown.
+"""
 
 
 @dataclass(frozen=True)
@@ -49,7 +52,7 @@ class Exit:
     Attributes:
         code: The exit code, or 128 plus the signal number if a signal killed the process.
         finished_at: Unix time of the exit.
-        known: False if the shim did not record an exit code. In that case, `code` is `UNKNOWN_EXIT`.
+        known: False if the wrapper script did not record an exit code. In that case, `code` is `UNKNOWN_EXIT`.
     """
 
     code: int
@@ -63,7 +66,7 @@ def new_container_id() -> str:
 
 
 class ContainerProcess:
-    """The process of one container run.
+    """The process of a container, from one start to its exit.
 
     Attributes:
         container_id: The container's ID. Every process of the container has it in an environment variable.
@@ -123,7 +126,7 @@ class ContainerProcess:
             process._watch()
         except ProcessLookupError:
             return None
-        # Check the start time again, because the PID could have been reused before the pidfd was opened.
+        # Check the process's start time again, because the PID could have been reused before the pidfd was opened.
         if not is_running(shim, stat.started):
             process.detach()
             return None
@@ -140,7 +143,7 @@ class ContainerProcess:
 
     @classmethod
     def past_exit(cls, base: Path, container_id: str) -> Exit:
-        """Return the exit status of a run that has already finished."""
+        """Return the exit status of a container process that has already exited."""
         file = Path(f"{base}.exit")
         with suppress(FileNotFoundError, ValueError):
             if cls.began(base, container_id):
@@ -205,14 +208,14 @@ class ContainerProcess:
         self._exit_task.add_done_callback(self._release)
 
     def _release(self, _task: asyncio.Task[None]) -> None:
-        # The child has either been reaped already or is being left running for the next kubelet to adopt.
+        # The child process has either been reaped already or is being left running for the next kubelet to adopt.
         # Set an arbitrary return code so that Popen does not warn when it is garbage collected.
         if self._child is not None and self._child.returncode is None:
             self._child.returncode = 0
 
 
 def last_run(base: Path) -> tuple[str, float]:
-    """Return the container ID and start time from the shim's file, or ``("", 0.0)`` if there is no such file."""
+    """Return the container ID and start time that the wrapper script recorded, or ``("", 0.0)`` if there are none."""
     path = Path(f"{base}.shim")
     try:
         return path.read_text().partition("\n")[0], path.stat().st_mtime

@@ -22,7 +22,7 @@ def timestamp(seconds: float) -> str:
 def conditions(
     pod: Object, phase: str, init: Sequence[Object], main: Sequence[Object], now: float
 ) -> list[dict[str, Any]]:
-    """Return the pod's conditions, recomputing the kubelet's own and copying the others from `pod`."""
+    """Return the pod's conditions. Those that the kubelet owns are recomputed, and the rest are copied from `pod`."""
     old = {item["type"]: item for item in (pod.get("status") or {}).get("conditions") or []}
     initialized = all((status["state"].get("terminated") or {}).get("exitCode") == 0 for status in init)
     waiting = [status["name"] for status in init if not status["ready"]]

@@ -19,9 +19,9 @@ import socket
 import struct
 from contextlib import suppress
 
-_TCP_MD5SIG_EXT = 32  # This socket option is defined in <linux/tcp.h> since Linux 4.13.
+_TCP_MD5SIG_EXT = 32  # <linux/tcp.h> has defined this socket option since Linux 4.13.
 _PREFIX = 1  # This flag is `TCP_MD5SIG_FLAG_PREFIX` in <linux/tcp.h>.
-_PIDFD_GETFD = 438  # This system call has the same number on all architectures.
+_PIDFD_GETFD = 438  # `pidfd_getfd` has the same system call number on all architectures.
 _LISTEN = 10  # This state is `TCP_LISTEN` in <net/tcp_states.h>.
 _IP_FAMILIES = (socket.AF_INET, socket.AF_INET6)
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -49,7 +49,7 @@ def sockets(pid: int) -> dict[int, int]:
     folder = f"/proc/{pid}/fd"
     try:
         for name in os.listdir(folder):
-            with suppress(OSError):  # The descriptor may have been closed in the meantime.
+            with suppress(OSError):  # The process may have closed the descriptor since it was listed.
                 target = os.readlink(f"{folder}/{name}")
                 if target.startswith("socket:["):
                     found[int(target[8:-1])] = int(name)
@@ -113,7 +113,8 @@ def unsign(connection: socket.socket) -> bool:
     """Remove the TCP-MD5 key from a socket. Return whether it had one."""
     scopes: list[tuple[int, int, bytes]] = [(family, 0, b"") for family in _families(connection)]
     with suppress(OSError):
-        # An accepted connection inherits a copy of the listener's key, scoped to the peer's address. Remove that too.
+        # Also remove the key that an accepted connection inherits from its listener.
+        # The inherited key is scoped to the peer's address.
         host = connection.getpeername()[0]
         ip = host.removeprefix("::ffff:") if "." in host else host
         version, prefix = (socket.AF_INET6, 128) if ":" in ip else (socket.AF_INET, 32)
@@ -123,7 +124,7 @@ def unsign(connection: socket.socket) -> bool:
         try:
             _set_key(connection, family, prefix, address, b"")
             removed = True
-        except OSError:  # The socket has no key for this address range.
+        except OSError:  # The socket has no TCP-MD5 key to remove for this address range.
             continue
     return removed
 

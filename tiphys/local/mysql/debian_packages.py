@@ -21,7 +21,7 @@ PROGRAMS = ("apt-get", "apt-config", "dpkg-deb", "dpkg")
 SPACE_NEEDED = 1_200_000_000
 """Disk space in bytes required to download and unpack the packages, including a safety margin."""
 
-# Disable the hooks inherited from the system's apt configuration, because they operate on the system's cache.
+# Disable the hooks in the system's apt configuration, because they would modify the system's package cache.
 CONFIGURATION = """\
 #clear APT::Update::Pre-Invoke;
 #clear APT::Update::Post-Invoke;

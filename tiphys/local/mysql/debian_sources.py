@@ -91,7 +91,7 @@ def archive_sources(sources: list[Source]) -> list[Source]:
     by_uri: dict[str, Source] = {}
     for source in sources:
         security = any(suite.endswith(("-security", "/updates")) for suite in source.suites)
-        # A source with a non-Debian keyring is a third-party archive, even if it has a `main` component.
+        # Treat a source with a non-Debian keyring as a third-party archive, even if it has a `main` component.
         from_vendor = source.signed_by.startswith("/") and "debian" not in Path(source.signed_by).name
         if "main" in source.components and not security and not from_vendor:
             if source.uri.startswith("cdrom:"):

@@ -92,7 +92,7 @@ def ensure(progress: Report = silent) -> MySQL:
     progress("waiting for another download", None)
     with locked(cache_folder() / "mysql.lock"):
         try:
-            return find()  # another process may have finished the download in the meantime
+            return find()  # Another process may have finished the download while this one waited for the lock.
         except MySQLUnavailable:
             pass
         try:
@@ -110,7 +110,8 @@ def _fetch(progress: Report) -> None:
     """Download the packages into a temporary directory and rename it to the final path when it is complete."""
     folder = _folder()
     folder.parent.mkdir(parents=True, exist_ok=True)
-    # Remove temporary directories left by failed downloads. None is in use, because the caller holds the lock.
+    # Remove temporary directories left by failed downloads.
+    # No other process can be using these directories, because the caller holds the download lock.
     for leftover in folder.parent.glob("mysql.part-*"):
         shutil.rmtree(leftover, ignore_errors=True)
     part = Path(tempfile.mkdtemp(dir=folder.parent, prefix="mysql.part-"))
@@ -192,7 +193,7 @@ def copy_data(target: Path, mysql: MySQL | None = None, settings: Sequence[str] 
             capture_output=True,
         )
         part.chmod(0o750)
-        part.replace(target)  # rename(2) can replace an existing directory if it is empty
+        part.replace(target)  # rename(2) can replace an existing directory if that directory is empty.
     finally:
         shutil.rmtree(part, ignore_errors=True)
 

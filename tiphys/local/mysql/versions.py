@@ -20,7 +20,7 @@ from tiphys.local.mysql.packages import find
 from tiphys.local.process.settings import cache_folder
 
 TESTED = "9.7.4"
-"""Fallback version for a cluster that does not specify one, used if MySQL is not installed."""
+"""MySQL version to assume if a cluster does not specify a version and MySQL is not installed."""
 
 FOLDER = "TIPHYS_MYSQL_VERSIONS"
 """Environment variable that overrides the ``mysql-versions`` directory in the cache."""
@@ -30,7 +30,8 @@ FOLDER = "TIPHYS_MYSQL_VERSIONS"
 class Choice:
     """The MySQL installation selected for an image tag.
 
-    `note` is the message for the pod's Event if a different version was substituted, and is otherwise empty.
+    If the installation's version differs from the tag, `note` is a message that says so in an Event on the pod.
+    Otherwise, `note` is empty.
     """
 
     mysql: MySQL

@@ -23,7 +23,7 @@ from tiphys.local.process.service import run_part
 from tiphys.local.process.settings import Settings
 
 log = logging.getLogger(__name__)
-# Silence the driver, which logs the name of its authentication plugin at every login.
+# Silence the MySQL driver, which logs the name of its authentication plugin at every login.
 logging.getLogger("mysql.connector").setLevel(logging.WARNING)
 
 
@@ -40,7 +40,7 @@ class Operator:
         shared.pods.on_change(self._pod_changed)
         routers = RouterPodController(shared.kube, shared.pods)
         watches = [asyncio.create_task(shared.pods.run())]
-        # Sync the pods first, so that a controller does not mistake an empty cache for a cluster without pods.
+        # Load the pods before the clusters, so that a controller does not mistake an empty cache for missing pods.
         await shared.pods.synced()
         watches.append(asyncio.create_task(shared.clusters.run()))
         watches.append(asyncio.create_task(self._backups.run()))

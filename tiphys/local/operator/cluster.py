@@ -43,8 +43,8 @@ INVALID_POLL_SECONDS = 10.0
 EXPULSION_POLL_SECONDS = 0.1
 """Reconcile interval while a crashed server is waiting to be expelled.
 
-The interval is short because the server should start to rejoin before the other members next try to connect to it. With
-MySQL's defaults, they try less than a second after the expulsion, and then not again for 7 s.
+With MySQL's defaults, the other members try to connect to the server less than a second after they expel it, and then
+not again for 7 s. The interval is short so that the server starts to rejoin in time for the first of these attempts.
 """
 
 
@@ -78,7 +78,7 @@ class ClusterController:
                 with suppress(TimeoutError):
                     await asyncio.wait_for(self.wake.wait(), interval)
                 if self.wake.is_set():
-                    await asyncio.sleep(0.05)  # handle a burst of events in a single reconcile
+                    await asyncio.sleep(0.05)  # Wait briefly, so that one reconcile handles a burst of events.
         finally:
             for task in context.tasks.values():
                 task.cancel()
@@ -111,7 +111,7 @@ class ClusterController:
         if not deleting:
             await self._add_finalizers(cluster, pods, members)
             if has_many_primaries(members):
-                # Leave a multi-primary group alone. MySQL Shell would only report a metadata mismatch for it.
+                # Do not manage a multi-primary group, because MySQL Shell would only report a metadata mismatch for it.
                 return POLL_SECONDS
         diagnosis = diagnose(members, created, deleting)
         primary_unregistered = not deleting and is_blind(diagnosis)
@@ -160,7 +160,7 @@ class ClusterController:
 
     async def _read_members(self, pods: list[dict[str, Any]]) -> list[Member]:
         unprobed = [from_pod(pod, None, going_since(pod)) for pod in pods]
-        # Query only configured servers, because the operator's account does not exist until the sidecar creates it.
+        # Query only the servers that the sidecar has configured, because the sidecar creates the operator's account.
         addresses = {m.uid: m.address for m in unprobed if m.address and m.running and m.configured}
         if not addresses:
             return unprobed

@@ -37,7 +37,7 @@ class AllowShutdown:
 
 @dataclass(frozen=True)
 class AllowDeletion:
-    """Action that removes kopf's finalizer from a deleted pod, once the operator has handled the deletion."""
+    """Action that removes the kopf finalizer from a terminating pod, so that the pod's deletion can complete."""
 
     member: Member
 
@@ -60,7 +60,7 @@ class Errant:
 
 @dataclass(frozen=True)
 class Lost:
-    """An expelled server that still considers itself a member, although the group with quorum no longer lists it."""
+    """A server that still considers itself a member, although the majority of the group has expelled it."""
 
     member: Member
 
@@ -87,7 +87,7 @@ def decide(members: Sequence[Member], diagnosis: Diagnosis, deleting: bool) -> l
 
 
 def awaits_expulsion(member: Member, diagnosis: Diagnosis) -> bool:
-    """Return whether the group still lists a restarted server, which cannot rejoin until that entry is expelled."""
+    """Return whether the group still lists a restarted server. The server cannot rejoin until it is expelled."""
     group, view = diagnosis.group, member.view
     if group is None or view is None or view.state != "OFFLINE":
         return False
@@ -100,12 +100,13 @@ def _decide_for_deleted(member: Member, diagnosis: Diagnosis, deleting: bool) ->
         return AllowDeletion(member) if member.held else None
     view = member.view
     can_leave = view and (view.in_group or view.starting or view.state == "ERROR") and not view.rejoining
-    # Skip the explicit leave if the whole cluster is being deleted. Each server leaves the group as it shuts down.
+    # Skip STOP GROUP_REPLICATION if the whole cluster is being deleted. Each server leaves the group as it shuts down.
     if can_leave and not deleting and member.deleting < STOP_SECONDS:
         return Leave(member)
     if view is None and member.running and not deleting and member.deleting < STOP_SECONDS / 2:
-        return None  # Wait briefly, in case the server has missed only a single probe.
-    # Delay the shutdown until this member is out of the metadata, because its replacement joins as a new member.
+        return None  # The server did not respond. Wait briefly, in case it has missed only one probe.
+    # Delay the shutdown until this member has been removed from the cluster metadata.
+    # The server in the replacement pod will join as a new member.
     registered = not diagnosis.status or any(item.label == member.name for item in diagnosis.registered)
     if registered and not deleting and member.deleting < STOP_SECONDS:
         return None
@@ -129,7 +130,7 @@ def _decide_for_joining(member: Member, diagnosis: Diagnosis) -> Action | None:
         return SetSeeds(member, expected_seeds) if view.state == "ONLINE" and view.seeds != expected_seeds else None
     if is_listed:
         # The group has not yet noticed that the server's previous process exited.
-        # Do not join yet, because the join would block until the group has expelled the server's old incarnation.
+        # Do not join yet, because the join would block until the group has expelled the server's previous process.
         return None
     if not group.gtids.contains(view.gtids):
         errant_count = len(group.gtids.union(view.gtids)) - len(group.gtids)

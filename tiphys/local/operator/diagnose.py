@@ -77,10 +77,12 @@ def has_many_primaries(members: Sequence[Member]) -> bool:
 def observed_states(members: Sequence[Member], diagnosis: Diagnosis) -> dict[str, str]:
     """Return each server's state, by pod UID. The cluster status is updated only when one of these states changes.
 
-    A failed member's state changes only when its pod is Ready again or the pod's deletion has been handled. A new
-    member has no state until it is in the metadata. The cluster status can therefore lag by half a minute. For example,
-    while a member is being rebuilt, the status still shows ONLINE with one member fewer, as computed before the empty
-    server joined.
+    These states change late, so the cluster status can lag by half a minute. A failed member's state changes only when
+    its pod is Ready again or the operator has handled the pod's deletion. A new member has no state until it is in the
+    cluster metadata.
+
+    For example, a rebuilt member does not affect the status while it recovers. The status still shows ONLINE and counts
+    only the other members.
     """
     registered = {item.uuid for item in diagnosis.registered}
     online = diagnosis.online if diagnosis.group else [m.name for m in members if m.view and m.view.in_group]
@@ -99,7 +101,7 @@ def observed_states(members: Sequence[Member], diagnosis: Diagnosis) -> dict[str
 def _group(quorum_views: Sequence[View], primaries: set[str]) -> View | None:
     uuid = next(iter(primaries))
     candidates = [view for view in quorum_views if any(p.uuid == uuid and p.state in IN_GROUP for p in view.peers)]
-    # Prefer the primary's own view, then the view with the most active members.
+    # Prefer the primary's view of the group. Otherwise, use the view with the most active members.
     candidates.sort(
         key=lambda view: (view.uuid != uuid, -sum(peer.state in IN_GROUP for peer in view.peers), view.uuid)
     )
@@ -115,7 +117,7 @@ def _status(members: Sequence[Member], group: View | None, primaries: int) -> st
         view = member.view
         if view is None:
             # An unresponsive server counts as offline if mysqld is not running or has left the group.
-            # Any other unresponsive server counts as unreachable, because its state is unknown.
+            # An unresponsive server that is running and has not left the group counts as unreachable.
             has_left = member.deleting is not None and group is not None and member.address not in addresses
             unreachable += member.running and member.configured and not has_left
             offline += member.configured and (has_left or not member.running)

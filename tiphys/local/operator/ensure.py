@@ -25,7 +25,7 @@ async def _create(kube: Kube, resource: str, manifest: Object) -> Object:
 
 
 async def ensure_objects(kube: Kube, spec: ClusterSpec, pre_stop_seconds: int) -> None:
-    """Create the cluster's missing objects, ending with the StatefulSet."""
+    """Create the cluster's missing Kubernetes objects. The StatefulSet is created last."""
     for manifest in objects.account_secrets(spec):
         await _create(kube, "secrets", manifest)
     await _create(kube, "configmaps", objects.initconf(spec))

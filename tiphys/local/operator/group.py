@@ -16,7 +16,7 @@ START_SECONDS = 120
 """Timeout for START GROUP_REPLICATION, which waits for the group. MySQL's own timeout is one minute."""
 
 LEAVE_SECONDS = 30
-"""Timeout for leaving a group that can still reach consensus."""
+"""Timeout in seconds for a member to leave a group that can still reach consensus."""
 
 LONGEST_LEAVE = 240
 """Timeout in seconds for leaving a group that cannot reach consensus.
@@ -25,7 +25,7 @@ In that situation, MySQL itself waits for two consecutive timeouts of one minute
 """
 
 CLONE_BYTES = 256 * 1024 * 1024
-"""Data size above which an empty member is provisioned by cloning instead of from a donor's binary log."""
+"""Data size above which an empty member is cloned from a donor. Otherwise, it recovers from the binary log."""
 
 SINGLE, CHECKS = "group_replication_single_primary_mode", "group_replication_enforce_update_everywhere_checks"
 MODE = f"SELECT @@GLOBAL.{SINGLE}, @@GLOBAL.{CHECKS}"
@@ -40,10 +40,10 @@ class GroupError(Exception):
 
 
 def _prepare(session: Session, recovery: Account, group_seeds: str) -> None:
-    """Prepare a server for START GROUP_REPLICATION, first resetting anything left by an earlier attempt."""
+    """Prepare a server for START GROUP_REPLICATION, and reset the variables that an earlier attempt left set."""
     # A killed operator may have left `bootstrap_group` ON. Turn it off, or the next join would start a second group.
     session.run("SET GLOBAL group_replication_bootstrap_group=OFF", NOBODY_FORCED)
-    # Store the credentials, so that the member can rejoin automatically after being expelled.
+    # Store the recovery account's credentials, so that the member can rejoin automatically after being expelled.
     session.rows(
         "CHANGE REPLICATION SOURCE TO SOURCE_USER=%s, SOURCE_PASSWORD=%s FOR CHANNEL 'group_replication_recovery'",
         (recovery.user, recovery.password),
@@ -118,7 +118,7 @@ def _match_group_mode(session: Session, peer: str, admin: Account) -> None:
         group_mode = other.rows(MODE)
     if session.rows(MODE) != group_mode:
         ((single, checks),) = group_mode
-        # Turn `enforce_update_everywhere_checks` off first, because it conflicts with `single_primary_mode=ON`.
+        # Single-primary mode requires `enforce_update_everywhere_checks=OFF`, so set that before the mode.
         session.run(f"SET PERSIST {CHECKS}=OFF", f"SET PERSIST {SINGLE}={'ON' if single else 'OFF'}")
         if checks:
             session.run(f"SET PERSIST {CHECKS}=ON")
@@ -190,7 +190,7 @@ def create_metadata(
 
 
 def _register_instance(session: Session, group_name: str, instance: Instance) -> None:
-    """Insert or replace a server's row in the metadata."""
+    """Insert or replace a server's row in the cluster metadata."""
     endpoint = f"{instance.address}:{SERVER_PORT}"
     session.rows(
         f"REPLACE INTO {SCHEMA}.instances (cluster_id, address, mysql_server_uuid, instance_name,"
@@ -202,7 +202,7 @@ def _register_instance(session: Session, group_name: str, instance: Instance) ->
 def update_metadata(
     address: str, admin: Account, group_name: str, current: ClusterMetadata, desired: ClusterMetadata
 ) -> None:
-    """Update the server and Router rows from `current` to `desired` in one transaction.
+    """Update the server and Router rows of the cluster metadata from `current` to `desired` in one transaction.
 
     Raises:
         SqlError: The server is no longer the primary or is not responding.

@@ -30,7 +30,7 @@ class GroupMonitor:
         self._last_view: object = None
 
     def reset(self) -> None:
-        """Start monitoring the next primary. Call this when the operator bootstraps the group."""
+        """Reset the monitor so that it attaches to the next primary. Call this when bootstrapping the group."""
         self._followed_server, self._last_view, self._deaf_until = None, None, 0.0
 
     def has_news(self, members: Sequence[Member], diagnosis: Diagnosis) -> bool:
@@ -44,7 +44,8 @@ class GroupMonitor:
             return False
         primary = next((member for member in members if member.view and member.view.uuid == diagnosis.primary), None)
         if primary is None or any(peer.state not in IN_GROUP for peer in group.peers):
-            return False  # MySQL installs a new view only after the unreachable member is expelled, so wait for that.
+            # The group's view changes only after an unreachable member is expelled, so report no change until then.
+            return False
         self._followed_server = primary.uid, primary.restarts
         previous_view, self._last_view = self._last_view, (group.view_id, frozenset(group.peers))
         return previous_view != self._last_view

@@ -106,7 +106,7 @@ class GroupRecovery:
         await self._context.in_thread(quorum.force_quorum, survivor.address, await self._context.admin_account())
 
     def end_stuck_group(self, cluster: Object, members: Sequence[Member], diagnosis: Diagnosis, expected: int) -> None:
-        """Start a task to stop a replication group that is rejecting its own members, so that it can be rebooted."""
+        """If a replication group keeps rejecting a member's joins, start a task that stops the group for a reboot."""
         busy = any(member.uid in self._context.tasks for member in members)
         if not busy and self._context.rejoins.is_stuck(members, diagnosis, expected):
             self._context.start_task(END_GROUP, partial(self._end_group, cluster, diagnosis))

@@ -64,7 +64,7 @@ class View:
 
     @property
     def own(self) -> Peer | None:
-        """The server's own entry in `peers`."""
+        """The entry in `peers` that describes this server."""
         return next((peer for peer in self.peers if peer.uuid == self.uuid), None)
 
     @property

@@ -35,7 +35,7 @@ class MemberActions:
         deleting: bool,
         new: Sequence[Member],
     ) -> None:
-        """Start the required actions that are not already running.
+        """Start tasks for the actions that `decide` returns, skipping any that are running or must wait.
 
         Args:
             deleting: Whether the InnoDBCluster is being deleted.

@@ -25,7 +25,7 @@ class MetadataUpdates:
         self._context = context
 
     def start(self, spec: ClusterSpec, members: Sequence[Member], diagnosis: Diagnosis) -> None:
-        """Start a task that creates or updates the metadata if it is missing or out of date."""
+        """Start a task that creates or updates the cluster metadata if it is missing or out of date."""
         context = self._context
         primary = next((m for m in members if m.view and m.view.uuid == diagnosis.primary), None)
         if primary is None or primary.view is None:

@@ -87,7 +87,7 @@ def account_secrets(spec: ClusterSpec) -> list[Object]:
         "clusterAdminUsername": names.ADMIN_USER,
         "clusterAdminPassword": new_password(),
         # MySQL Shell creates one recovery account per member and stores its password only in the server.
-        # This operator instead shares one recovery account, so that it can configure a member before its first join.
+        # The local operator uses one recovery account for all members, so it can configure a member before it joins.
         "recoveryUsername": names.RECOVERY_USER,
         "recoveryPassword": new_password(),
     }

@@ -76,11 +76,11 @@ def ask(session: Session) -> View:
 
 
 def _metadata(session: Session) -> tuple[ClusterMetadata | None, dict[int, float]]:
-    """Return the server's copy of the metadata and the time of each Router's last check-in."""
+    """Return the server's copy of the cluster metadata and the time of each Router's last check-in."""
     try:
         rows = session.rows(_METADATA)
     except SqlError as error:
-        # These codes mean that the metadata schema or one of its tables does not exist.
+        # Errors 1049 and 1146 mean that the metadata schema or one of its tables does not exist.
         if error.errno in (1049, 1146):
             return None, {}
         raise

@@ -65,7 +65,7 @@ async def publish_member(kube: Kube, pod: Mapping[str, Any], member: Member, dia
 
 
 async def publish_creation(kube: Kube, pod: Mapping[str, Any], member: Member, diagnosis: Diagnosis) -> None:
-    """Annotate a new server's pod to show that its setup is in progress, until the server is in the metadata."""
+    """Annotate a new server's pod as being set up. Remove the annotation once the server is in the metadata."""
     meta = pod["metadata"]
     annotated = names.ANNOTATION_CREATION in (meta.get("annotations") or {})
     registered = member.view is not None and member.view.uuid in {item.uuid for item in diagnosis.registered}
@@ -123,7 +123,7 @@ async def remove_finalizers(kube: Kube, resource: str, obj: Mapping[str, Any], *
 
 
 async def set_cluster_finalizer(kube: Kube, cluster: Mapping[str, Any]) -> None:
-    """Replace all of the cluster's finalizers with the operator's own, as Oracle's operator does."""
+    """Replace all of the InnoDBCluster's finalizers with `FINALIZER_CLUSTER`, as Oracle's operator does."""
     await _change_finalizers(
         kube,
         "innodbclusters",

@@ -37,7 +37,9 @@ def _reachable_count(member: Member) -> int:
 
 
 def force_quorum(address: str, admin: Account) -> None:
-    """Force a new group from the members that this server can reach. `choose_survivor` must select the server.
+    """Force a quorum on the server at `address`, by reducing the group to the members that the server can reach.
+
+    Call this only for the server that `choose_survivor` selected.
 
     Raises:
         GroupError: The server already has quorum or is not ONLINE.
@@ -64,8 +66,8 @@ def force_quorum(address: str, admin: Account) -> None:
 def _clear_forced_members(address: str, admin: Account) -> None:
     """Clear group_replication_force_members, which would make the next START GROUP_REPLICATION fail.
 
-    The statement is retried, because the server rejects it during other group operations. It uses a new session,
-    because forcing the quorum may have outlasted the original one.
+    The server rejects the statement while another group operation is running, so the statement is retried. Each attempt
+    opens a new session, because the session that forced the quorum may have timed out.
 
     Raises:
         SqlError: The server still rejected the statement at the timeout.

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from tiphys.local.operator.member import Member
 
 SILENT_SERVER_TIMEOUT = 120.0
-"""Seconds to wait for stopped servers to return. After that, a majority of the servers may reboot the group."""
+"""Seconds to wait for all stopped servers to return before rebooting the group with only a majority of them."""
 
 
 @dataclass(frozen=True)
@@ -68,7 +68,7 @@ def choose_seed(
             return Wait("ordinal 0 is not configured yet")
         if first.view and first.view.empty:
             return StartGroup(first)
-        # The first server has data from an earlier cluster, so wait for all servers as after a complete outage.
+        # Server 0 has data from an earlier cluster, so wait for all servers, as in a reboot from complete outage.
     missing = _missing(members, expected)
     unresponsive = [name for name, running in missing if running]
     if unresponsive:
@@ -95,7 +95,7 @@ def _blocked_by(intent: BootstrapIntent | None, members: Sequence[Member]) -> Wa
 
 
 def _missing(members: Sequence[Member], expected: int) -> list[tuple[str, bool]]:
-    """Return a (name, process is running) pair for each server that did not respond."""
+    """Return the servers that did not respond, each as its name and whether its mysqld process is running."""
     by_ordinal = {member.ordinal: member for member in members if member.deleting is None}
     missing = []
     for ordinal in range(expected):
@@ -104,13 +104,13 @@ def _missing(members: Sequence[Member], expected: int) -> list[tuple[str, bool]]
             missing.append((f"ordinal {ordinal}", False))
         elif member.view is None or not member.configured:
             missing.append((member.name, member.running))
-    # Also wait for unresponsive terminating pods, because their servers may still be running the old group.
+    # Also report terminating pods whose server does not respond, because that server may still be in the old group.
     missing += [(m.name, True) for m in members if m.deleting is not None and m.running and m.view is None]
     return missing
 
 
 def _most_advanced(candidates: Sequence[Member], members: Sequence[Member]) -> StartGroup | Wait:
-    """Choose the candidate whose GTID set is a superset of every responding server's set. Wait if there is none."""
+    """Choose a candidate that has the transactions of all responding servers. Return a `Wait` if there is none."""
     answered = [m for m in members if m.view]
     for candidate in sorted(candidates, key=lambda m: m.ordinal):
         if all(candidate.view.gtids.contains(other.view.gtids) for other in answered if candidate.view and other.view):

@@ -21,12 +21,15 @@ from tiphys.local.operator.diagnose import Diagnosis
 from tiphys.local.operator.member import Member
 
 RETRY_SECONDS = 60.0
-"""Delay before retrying to add a member to the metadata. The retry fails if the primary is itself unregistered."""
+"""Delay before retrying to add a member to the cluster metadata.
+
+The retry also fails if the current primary is missing from the metadata.
+"""
 
 
 @dataclass
 class _Newcomer:
-    """A member that is not in the metadata yet.
+    """A member that is not in the cluster metadata yet.
 
     Attributes:
         primary: UUID of the server that was primary when this member started to join.
@@ -40,7 +43,7 @@ class _Newcomer:
 
 
 class Registrations:
-    """Tracks the members of one cluster that are waiting to be registered.
+    """Tracks the members of one cluster that are waiting to be added to the cluster metadata.
 
     Args:
         register_seconds: Delay before a member that has come ONLINE is added to the metadata.
@@ -53,11 +56,11 @@ class Registrations:
 
     @property
     def pending(self) -> bool:
-        """Whether any member is still missing from the metadata."""
+        """Whether any new member is still missing from the cluster metadata."""
         return bool(self._new_members)
 
     def awaits(self, diagnosis: Diagnosis) -> bool:
-        """Return whether new joins must wait because a member is still recovering or is not registered yet."""
+        """Return whether new joins must wait because a member is still recovering or is not in the metadata yet."""
         registered = {item.uuid for item in diagnosis.registered}
         overdue = {uuid for uuid, newcomer in self._new_members.items() if newcomer.missed_since is not None}
         peers = diagnosis.group.peers if diagnosis.group else ()
@@ -68,7 +71,7 @@ class Registrations:
         self._new_members[uuid] = _Newcomer(primary)
 
     def due(self, members: Sequence[Member], diagnosis: Diagnosis, metadata: ClusterMetadata) -> frozenset[str]:
-        """Return the UUIDs of the members that should be added to the metadata now."""
+        """Return the UUIDs of the members that should be added to the cluster metadata now."""
         registered = {item.uuid for item in metadata.instances}
         states = {peer.uuid: peer.state for peer in diagnosis.group.peers} if diagnosis.group else {}
         online = {item.view.uuid for item in members if item.view and states.get(item.view.uuid) == "ONLINE"}

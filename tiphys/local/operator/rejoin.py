@@ -46,7 +46,10 @@ LOST_SECONDS = 60.0
 A server that can reach the other members learns of its expulsion within seconds and rejoins automatically.
 """
 GAP_SECONDS = 15.0
-"""Longest gap between two observations of a server. A longer gap resets the timer for the server's current state."""
+"""Maximum gap in seconds between two observations of a server.
+
+The operator times how long each server has been in its current state. A longer gap restarts that timer.
+"""
 STUCK_TEXT = (
     "Restarting the group, because it rejects a member on account of its old incarnation and cannot expel any member"
 )
@@ -81,7 +84,7 @@ class RejoinAttempts:
         self._state_times: dict[str, tuple[float, float]] = {}
 
     def may_begin(self, join: Join) -> bool:
-        """Return whether a member may try to join now, given its back-off and its state."""
+        """Return whether a member may try to join now, given its state and the back-off after its failed joins."""
         failed = self._failed.get(join.member.uid)
         if failed and self._now() < failed.retry_at:
             return False
@@ -89,7 +92,7 @@ class RejoinAttempts:
         return not in_error or self._has_lasted(join.member, ERROR_SECONDS)
 
     def may_leave(self, lost: Lost) -> bool:
-        """Return whether a server has been unaware of its expulsion for so long that it must be forced to leave."""
+        """Return whether to force a server to leave, because it has not noticed its expulsion for `LOST_SECONDS`."""
         return self._has_lasted(lost.member, LOST_SECONDS)
 
     def _has_lasted(self, member: Member, seconds: float) -> bool:
@@ -112,7 +115,8 @@ class RejoinAttempts:
             group.join(member.address, admin, recovery, peers, clone)
         except SqlError:
             seconds = self._now() - started
-            # Search only the attempt's last log entries. A rejection early in the attempt does not mean a stuck group.
+            # Search only the error log entries from the last seconds of the join attempt.
+            # An "old incarnation" rejection early in the attempt does not mean that the group is stuck.
             recent_seconds = min(seconds, REFUSED_SECONDS)
             self.note_failure(
                 member.uid, seconds, any(names_old_incarnation(peer, admin, recent_seconds) for peer in peers)
@@ -126,7 +130,7 @@ class RejoinAttempts:
         Args:
             uid: The UID of the member's pod.
             seconds: Duration of the attempt.
-            refused: Whether the group still reported an old incarnation at the end of the attempt.
+            refused: Whether the group was still logging "Old incarnation found" at the end of the attempt.
         """
         failed = self._failed.setdefault(uid, _FailedJoins())
         failed.attempts += 1
@@ -139,9 +143,11 @@ class RejoinAttempts:
     def is_stuck(self, members: Sequence[Member], diagnosis: Diagnosis, expected: int) -> bool:
         """Return whether the group is stuck and can be restarted without losing data.
 
-        The group is stuck if it contains at most half of the cluster's servers and has been rejecting one server's join
-        attempts for `STUCK_SECONDS`. A restart is safe if every server responds and no server has transactions that the
-        group lacks. In that case, the server that bootstraps the new group has every acknowledged write.
+        The group is stuck if it has been rejecting one server's join attempts for `STUCK_SECONDS`. This check applies
+        only to a group that contains at most half of the cluster's servers.
+
+        A restart is safe if every server responds and no server has transactions that the group lacks. In that case,
+        the server that bootstraps the new group has every acknowledged write.
         """
         view = diagnosis.group
         if view is None or not _is_minority(diagnosis, expected):
@@ -158,7 +164,8 @@ class RejoinAttempts:
     def end_group(self, view: View, admin: Account) -> None:
         """Stop a stuck group so that it can be rebooted (see `reboot`). This call blocks for a minute or more.
 
-        Pending writes fail with an error. They were never acknowledged and are not present afterwards.
+        Pending writes fail with an error. They were never acknowledged to the client, and they are absent after the
+        reboot.
 
         Args:
             view: The group's view. Unreachable members are skipped, because nothing responds at their addresses.

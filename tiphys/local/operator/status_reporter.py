@@ -37,7 +37,7 @@ class StatusReporter:
         await self._kube.event(dict(obj), reason, message, kind, names.COMPONENT)
 
     def expect_member(self, uid: str) -> None:
-        """Record that a server is joining the group, so that its pod is updated as soon as it is ONLINE."""
+        """Record that a server is joining the group, so that its pod's labels are updated as soon as it is ONLINE."""
         self._expected.add(uid)
 
     async def report(
@@ -51,7 +51,8 @@ class StatusReporter:
         view_changed = self._monitor.has_news(members, diagnosis)
         for pod, member in zip(pods, members, strict=True):
             joined = member.uid in self._expected and member.name in diagnosis.online
-            with suppress(ApiError):  # If a pod was just deleted, continue with the other pods.
+            # Ignore API errors, so that a pod that was just deleted does not prevent updates to the other pods.
+            with suppress(ApiError):
                 if view_changed or joined:
                     await publish_member(self._kube, pod, member, diagnosis)
                 if joined:

@@ -31,8 +31,8 @@ OLDEST = (8, 0, 27)
 def newest() -> tuple[int, int, int]:
     """Return the newest MySQL version that the operator accepts.
 
-    Oracle's operator rejects versions newer than its own. This operator accepts any patch release up to the newest
-    installed release series (see `mysql.versions`).
+    Oracle's operator rejects versions newer than its own. This operator's limit is the newest release series that is
+    installed, and it accepts every patch release of that series (see `mysql.versions`).
     """
     try:
         versions = [mysql.version for mysql in installed()]
@@ -52,7 +52,9 @@ class ClusterEvent:
 
 
 def with_version(spec: ClusterSpec, obj: Mapping[str, Any]) -> ClusterSpec:
-    """Return the spec with its version resolved. A cluster without an explicit version keeps its original one.
+    """Return the spec with its MySQL version filled in.
+
+    A cluster that does not specify a version keeps the version that it was created with.
 
     Raises:
         InvalidSpec: A new cluster specifies an unsupported version.
@@ -79,7 +81,7 @@ def unsupported_reason(version: str) -> str:
 
 
 async def apply_version_change(kube: Kube, spec: ClusterSpec, obj: Mapping[str, Any]) -> ClusterEvent | None:
-    """Apply a version change to the pod templates, record it, and return the Event to publish.
+    """Apply a MySQL version change to the pod templates, and return the Event to publish.
 
     The operation is idempotent. The new version is recorded last, so an interrupted change is repeated after a restart.
     """
@@ -106,7 +108,7 @@ async def apply_version_change(kube: Kube, spec: ClusterSpec, obj: Mapping[str, 
 
 
 async def _update_images(kube: Kube, resource: str, template: Object) -> None:
-    """Set the live object's container images to those of `template` without changing anything else."""
+    """Copy the container images from `template` to the live workload of the same name, and change nothing else."""
     meta = template["metadata"]
     live = await kube.get(resource, meta["name"], meta["namespace"])
     images = _images_by_container(template)

@@ -32,11 +32,11 @@ def _server_containers(spec: ClusterSpec, pre_stop_seconds: int) -> list[Object]
         "env": _pod_env(),
         "volumeMounts": [
             *_volume_mounts(("rundir", "/var/run/mysqld"), ("datadir", "/var/lib/mysql")),
-            # The sidecar reads this Secret through the API. It is mounted only so that a missing Secret fails the pod.
+            # The sidecar reads this Secret through the API. The mount only makes the Secret a startup requirement.
             {"name": "rootcreds", "mountPath": "/rootcreds", "readOnly": True},
         ],
     }
-    # The sleep gives the operator time to remove the member from the group before it shuts down.
+    # The sleep gives the operator time to remove the member from the group before mysqld shuts down.
     stop = f"sleep {pre_stop_seconds}; exec mysqladmin -u{names.LOCAL_ROOT} shutdown"
     mysql = {
         "name": "mysql",
@@ -121,7 +121,7 @@ def router_deployment(spec: ClusterSpec, replicas: int) -> Object:
             {"name": "mysqlro", "containerPort": names.ROUTER_RO_PORT},
         ],
         # As with Oracle's operator, a Router is ready once it is configured.
-        # Probing the read-write port instead would remove every Router from the Service during a failover.
+        # A readiness probe on the read-write port would remove every Router from the Service during a failover.
         "startupProbe": {
             "exec": {"command": ["test", "-s", names.ROUTER_CONFIG]},
             "periodSeconds": 1,

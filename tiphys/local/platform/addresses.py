@@ -12,7 +12,7 @@ from pathlib import Path
 from tiphys.local.process.processes import PROC, platform_of, read
 from tiphys.local.process.settings import Settings
 
-LISTEN, ESTABLISHED = 10, 1  # TCP states from <net/tcp_states.h>
+LISTEN, ESTABLISHED = 10, 1  # These TCP state numbers are defined in <net/tcp_states.h>.
 
 
 @dataclass(frozen=True)
@@ -113,7 +113,7 @@ def address_conflicts(settings: Settings) -> list[str]:
             except OSError as error:
                 reason = error.strerror
         if is_ours(settings, host, port):
-            continue  # A killed supervisor left this listener running. The next supervisor stops it at startup.
+            continue  # The listener was left by this platform's killed supervisor. The next supervisor will stop it.
         holder = describe_holder(listener(host, port))
         option = "--webhook-port" if host == "127.0.0.1" else "--network"
         problems.append(

@@ -1,4 +1,4 @@
-"""Choose alternative ports or an alternative network if the defaults are in use."""
+"""Choose other ports or another loopback network for the platform if the defaults are in use."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tiphys.local.platform.record import STAMP
 from tiphys.local.process.settings import Settings
 
 SPARE_PORTS = range(16000, 17000)
-"""Fallback ports, chosen below the Linux ephemeral port range."""
+"""Ports to use if a default port is taken. They are below the Linux ephemeral port range."""
 MYSQL_PORTS = (SERVER_PORT, ROUTER_RW_PORT, ROUTER_RO_PORT)
 """MySQL ports, which cannot be changed because steps expect the same ports as on a real cluster."""
 
@@ -52,7 +52,7 @@ def free_webhook_port(settings: Settings) -> int:
 
 
 def free_network(settings: Settings) -> int:
-    """Return an unused network number for a new platform.
+    """Return an unused network number (the N in 127.N.0.0/16) for a new platform.
 
     An existing platform keeps its network, because its stored objects contain addresses from that network.
     """
@@ -66,7 +66,7 @@ def free_network(settings: Settings) -> int:
 def mysql_port_conflict(settings: Settings) -> str:
     """Return an error message if another program is using a MySQL or Router port, and an empty string otherwise."""
     for port in MYSQL_PORTS:
-        # No pod listens on the API server's address, so a port that is busy there must be bound on 0.0.0.0.
+        # Test the port on the API server's IP address. No pod uses that address, so only a 0.0.0.0 listener conflicts.
         if not is_free(settings.api_host, port):
             holder = describe_holder(listener(settings.api_host, port))
             return (

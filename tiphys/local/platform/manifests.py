@@ -20,14 +20,14 @@ from tiphys.local.api.errors import AlreadyExists, ApiError
 from tiphys.local.api.registry import by_kind
 from tiphys.local.process.settings import NAMESPACE
 
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # The C loader is about ten times faster.
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # The C YAML loader is about ten times faster.
 
 APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 FIRST = ("Namespace", "CustomResourceDefinition", "ServiceAccount", "Secret", "ConfigMap", "Role", "ClusterRole")
 LAST = ("CronWorkflow", "EventSource", "Sensor")
 """Kinds that start workflows. They are applied last, after the objects that they refer to."""
 OWNED_BY_PEOPLE = ("ConfigMap", "Secret")
-"""Kinds whose data users may edit at run time, such as the ConfigMap with the drill kill switch.
+"""Kinds with data that users may edit at run time. An example is the ConfigMap that can disable drills.
 
 Applying the manifests overwrites a value only if the manifests have changed that value since they were last applied. A
 key that was dropped from the manifests is removed only if the user has not edited its value.
@@ -115,7 +115,7 @@ async def apply(kube: Kube, objects: list[dict[str, Any]]) -> Applied:
 
 
 async def _apply(kube: Kube, obj: dict[str, Any], summary: Applied) -> list[str]:
-    """Apply one object, and return the list in `summary` for the outcome. The caller appends the object's name."""
+    """Apply one object. Return the list in `summary` to which the caller should add the object's name."""
     kind = by_kind(obj.get("apiVersion", ""), obj["kind"])
     if kind is None:
         raise ManifestError(
@@ -146,7 +146,7 @@ async def _apply(kube: Kube, obj: dict[str, Any], summary: Applied) -> list[str]
 
 
 def _keep_edited_keys(patch: dict[str, Any], last_applied: dict[str, Any], live: dict[str, Any]) -> None:
-    """Modify `patch` so that it does not delete data keys that were edited since they were last applied."""
+    """Modify `patch` so that it does not delete data keys that a user has edited since the last apply."""
     if patch.get("data"):
         applied, current = last_applied.get("data") or {}, live.get("data") or {}
         patch["data"] = {

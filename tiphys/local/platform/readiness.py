@@ -66,7 +66,8 @@ async def read_readiness(settings: Settings, kube: Kube) -> dict[str, Readiness]
         else:
             parts[name] = _connection_readiness(state, settings, table)
             if parts[name].state == "ready" and name == "kubelet":
-                # Nodes stay Ready after the kubelet is killed, so check them only while the kubelet is connected.
+                # Nodes stay Ready after the kubelet is killed.
+                # Check the nodes only while the kubelet is connected to the API server.
                 parts[name] = await _node_readiness(settings, kube)
             elif parts[name].state == "ready" and name == "gateway":
                 parts[name] = await _webhook_readiness(settings, kube, table)

@@ -99,7 +99,7 @@ def hold(home: Path, seconds: float = 2.0) -> int | None:
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return handle
-        except BlockingIOError:  # Retry, because `is_up` also takes the lock briefly.
+        except BlockingIOError:  # Retry, because the lock may be held only briefly by a call to `is_up`.
             continue
     os.close(handle)
     return None
@@ -130,7 +130,7 @@ They are created by a failed `tiphys up` or by the file system itself.
 
 
 def other_files(home: Path) -> str:
-    """List up to three unrelated files in `home` for an error message.
+    """Return the names of up to three files in `home` that do not belong to Tiphys, for an error message.
 
     Return an empty string if `home` is a platform directory, is empty or does not exist.
     """

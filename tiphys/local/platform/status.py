@@ -122,7 +122,10 @@ def is_running(workflow: dict[str, Any]) -> bool:
 
 
 async def active_runs(settings: Settings, seconds: float = 3.0) -> list[str]:
-    """Return the `tiphys down` warnings about unfinished runs, or an empty list if the API server is unreachable."""
+    """Return the warnings that `tiphys down` prints about unfinished workflows.
+
+    The list is empty if the API server is unreachable.
+    """
     try:
         async with asyncio.timeout(seconds), Kube.from_home(settings.home) as kube:
             return interrupted(await kube.list("workflows"))
@@ -209,7 +212,7 @@ def rendered(status: dict[str, Any]) -> RenderableType:
         phase = Text("Suspended", "yellow") if item["waitsFor"] else item["phase"]
         workflows.add_row(item["name"], phase, item["progress"], age)
     page += [Text(), workflows] if workflows.rows else [Text("No workflow is running.")]
-    # Print the commands for suspended runs below the table, where they are not wrapped and can be copied.
+    # Print the commands for suspended workflows below the table, so that they are not wrapped and can be copied.
     page += [
         Text(f"{item['name']} {item['waitsFor']}", "yellow") for item in status.get("workflows", []) if item["waitsFor"]
     ]

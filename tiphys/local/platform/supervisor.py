@@ -118,7 +118,7 @@ class Supervisor:
                 stderr=output,
                 env=part_environment(self.home, downloads=part.name == "s3"),
                 cwd=self.home,
-                start_new_session=True,  # keep Ctrl-C in a terminal from reaching the components
+                start_new_session=True,  # Keep Ctrl-C in a terminal from reaching the components.
             )
 
     async def _wait_for_port(self, seconds: float) -> None:
@@ -132,7 +132,7 @@ class Supervisor:
             return
 
     async def _shut_down(self, tasks: list[asyncio.Task[None]]) -> None:
-        """Stop all processes in order and record those that could not be stopped."""
+        """Stop all of the platform's processes in shutdown order, and record any that could not be stopped."""
         self.ending = True
         log.info("shutdown-started")
         loop = asyncio.get_running_loop()

@@ -22,7 +22,7 @@ DESCRIPTORS = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-"""Predefined schedules. Argo Workflows accepts them, but Argo Events does not."""
+"""Predefined schedules such as `@daily`. Argo Workflows accepts them, but Argo Events does not."""
 
 _MINUTE = timedelta(minutes=1)
 _WEEKDAYS = {"sun": 0, "mon": 1, "tue": 2, "wed": 3, "thu": 4, "fri": 5, "sat": 6}
@@ -39,7 +39,7 @@ _PART = re.compile(r"(?P<star>[*?])?(?(star)|(?P<low>\w+)(?:-(?P<high>\w+))?)(?:
 
 
 class InvalidSchedule(Exception):
-    """The cron expression is invalid or does not match any time within the search limit."""
+    """The cron expression is invalid or does not match any time within five years."""
 
 
 @dataclass(frozen=True)

@@ -71,9 +71,10 @@ def main_process(home: Path, uid: str, container: str) -> int | None:
 
 
 def main_pid(base: Path, shim: int) -> int | None:
-    """Return the PID in ``<base>.pid`` if that process is alive and is a child of `shim`.
+    """Return the PID in ``<base>.pid`` if that process is alive and is a child of the process `shim`.
 
-    The shim has only one child, so checking the parent guards against PID reuse.
+    `shim` is the PID of the container's wrapper script. The script has only one child, so checking the parent guards
+    against PID reuse.
     """
     try:
         text = Path(f"{base}.pid").read_text()

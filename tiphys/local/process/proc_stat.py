@@ -37,7 +37,7 @@ def read_stat(pid: int) -> ProcessStat | None:
     """Read ``/proc/<pid>/stat``, or return None if the process does not exist."""
     try:
         return parse_stat(Path(f"/proc/{pid}/stat").read_text())
-    except OSError:  # the process has exited or is not visible to this user
+    except OSError:  # The process has exited or is not visible to this user.
         return None
 
 

@@ -62,7 +62,7 @@ def of_platform(home: Path) -> list[Process]:
             continue
         try:
             has_variable = variable in (entry / "environ").read_bytes().split(b"\0")
-        except OSError:  # the process has exited or belongs to another user
+        except OSError:  # The process has exited or belongs to another user.
             continue
         if has_variable and (process := read(int(entry.name))):
             found.append(process)
@@ -106,7 +106,7 @@ def send(process: Process, number: signal.Signals) -> None:
     except OSError:
         return
     try:
-        # Check the process's identity only after opening the pidfd, because a pidfd is not affected by PID reuse.
+        # Open the pidfd before checking the process's identity, so that PID reuse cannot redirect the signal.
         if is_alive(process):
             signal.pidfd_send_signal(handle, number)
     except (ProcessLookupError, PermissionError):

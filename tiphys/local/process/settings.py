@@ -23,7 +23,7 @@ PLATFORM_VARIABLE = "TIPHYS_PLATFORM"
 
 
 POD_VOLUMES = "volumes"
-"""Name of the directory for a pod's own volumes, located next to the pod's root directory."""
+"""Name of the directory that holds a pod's non-persistent volumes. It is next to the pod's root directory."""
 
 
 def default_home() -> Path:

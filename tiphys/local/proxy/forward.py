@@ -39,7 +39,7 @@ class Side(asyncio.BufferedProtocol):
         """Pair this side with `peer` and forward any data that either side has already received."""
         self.peer, peer.peer = peer, self
         sides = (self, peer)
-        # Forward pending data in both directions first, because forwarding both EOFs closes the connection.
+        # Forward all pending data before forwarding any EOF, because the second EOF closes the connection.
         for side in sides:
             side._forward_pending()
         for side in sides:
@@ -52,7 +52,8 @@ class Side(asyncio.BufferedProtocol):
         if not self._eof:
             self.transport.resume_reading()
         if self._pending:
-            # This write may pause reading, so it must come after `resume_reading`, which would undo the pause.
+            # Write only after calling `resume_reading`.
+            # The write may pause reading to apply backpressure, and `resume_reading` would undo that pause.
             self.peer.transport.write(self._pending)
             self._pending = b""
 
@@ -94,7 +95,7 @@ class Side(asyncio.BufferedProtocol):
             self.peer.transport.resume_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Close the peer cleanly if this side closed cleanly, and reset it otherwise."""
+        """Close the peer connection if this connection ended with EOF. Otherwise, send the peer a TCP reset."""
         if self.peer and self.peer.transport:
             if exc is None and self._eof:
                 self.peer.transport.close()
@@ -125,7 +126,7 @@ class Listener:
         self._connecting: set[asyncio.Task[None]] = set()
 
     async def set_targets(self, targets: tuple[Address, ...]) -> None:
-        """Replace the targets. If there are none, stop listening.
+        """Replace the pod addresses that connections are forwarded to. If there are none, stop listening.
 
         Raises:
             OSError: The address cannot be bound.
@@ -181,6 +182,6 @@ class _Accepted(Side):
         self._listener = listener
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Start connecting to a target as soon as the client is accepted."""
+        """Start connecting to a target pod as soon as the client's connection is accepted."""
         super().connection_made(transport)
         self._listener.connect(self)

@@ -36,7 +36,8 @@ DENIED = "<Error><Code>InvalidAccessKeyId</Code><Message>This is not the platfor
 class FileObject(FakeKey):
     """An S3 object whose content is stored in a file instead of in memory."""
 
-    __module__ = FakeKey.__module__  # moto infers a class's AWS service from its module name.
+    # Use the base class's module name, because moto infers a class's AWS service from that name.
+    __module__ = FakeKey.__module__
 
     def __init__(self, bucket: str, name: str, file: Path) -> None:
         status = file.stat()
@@ -87,7 +88,7 @@ class FolderBackend(S3Backend):
             Path(upload, "content").write_bytes(value)
             Path(upload, "content").replace(file)
         in_memory = super().put_object(bucket_name, key_name, value, *arguments, **options)
-        with suppress(OSError):  # the file system may not support extended attributes
+        with suppress(OSError):  # Ignore the error if the file system does not support extended attributes.
             os.setxattr(file, ETAG, in_memory.etag.encode())
         stored = FileObject(bucket_name, key_name, file)
         stored.checksum_value, stored.multipart = in_memory.checksum_value, in_memory.multipart
@@ -103,7 +104,7 @@ class FolderBackend(S3Backend):
             file = self._file(bucket_name, key_name)
             file.unlink(missing_ok=True)
             with suppress(OSError):
-                # Removal stops at the bucket directory, which is never empty because it contains `UPLOADS`.
+                # `removedirs` stops at the bucket directory, which is never empty because it contains `UPLOADS`.
                 os.removedirs(file.parent)
         return super().delete_object(bucket_name, key_name, *arguments, **options)
 
@@ -122,10 +123,11 @@ def serve(host: str, port: int, folder: Path, access_key: str) -> None:
 
     @app.before_request
     def answer() -> flask.typing.ResponseReturnValue:
-        flask.request.get_data()  # read the body before locking, so that a slow client does not block others
+        # Read the request body before taking the lock, so that a slow client does not block other clients.
+        flask.request.get_data()
         if access_key not in flask.request.headers.get("Authorization", "") + flask.request.full_path:
             return DENIED, 403
-        with lock:  # moto's conditional writes and listings are not thread-safe
+        with lock:  # Handle one request at a time, because moto's conditional writes and listings are not thread-safe.
             return app.dispatch_request()
 
     logging.getLogger("werkzeug").setLevel(logging.WARNING)

@@ -24,7 +24,7 @@ STOP_SECONDS = 5.0
 START_SECONDS = 30.0
 MOTO_NOTE = "slower than versitygw and does not verify signatures; objects persist across restarts"
 BUILD_DELAY_SECONDS = 300.0
-"""Delay before building versitygw, so that the build does not compete for CPU with a demo run after startup."""
+"""Delay before building versitygw. It keeps the build from slowing down a demo that starts right after startup."""
 
 log = logging.getLogger(__name__)
 
@@ -70,7 +70,10 @@ async def choose(home: Path) -> tuple[Program, str]:
 
 
 async def build_when_idle(delay: float = BUILD_DELAY_SECONDS) -> None:
-    """Build versitygw for the platform's next start as soon as a CPU is idle. Check the load every `delay` seconds."""
+    """Build versitygw as soon as a CPU is idle, checking the load every `delay` seconds.
+
+    The platform uses the new program after its next restart.
+    """
     await asyncio.sleep(delay)
     while os.getloadavg()[0] >= (os.cpu_count() or 1):
         await asyncio.sleep(delay)
@@ -81,7 +84,7 @@ async def build_when_idle(delay: float = BUILD_DELAY_SECONDS) -> None:
 
 
 async def _serve(program: Program, message: str, settings: Settings, credentials: Credentials) -> int:
-    """Run the server as a child process. Return a nonzero exit code if it fails to start or exits unexpectedly."""
+    """Run the S3 server as a child process. Return a nonzero exit code if it fails to start or exits unexpectedly."""
     state = State("starting", program.kind, program.version, program.origin, message)
     state.save(settings.home)
     process = await asyncio.create_subprocess_exec(
