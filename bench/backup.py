@@ -277,7 +277,7 @@ def compare(bucket: Bucket, rows: int, rounds: int, parallel: int, memory: int) 
             "best": round(best["ours"] / best["floor"], 2),
             "median": round(medians["ours"] / medians["floor"], 2),
         },
-        # Total CPU time of MySQL, the S3 server and the clients. It is less sensitive to load than wall time.
+        # Total CPU time of MySQL, the S3 server and the clients. Unlike wall time, it varies little with load.
         "cpu_seconds": {name: round(min(values), 2) for name, values in cpu_seconds.items()},
         "cpu_times_the_floor": round(min(cpu_seconds["ours"]) / min(cpu_seconds["floor"]), 2),
         "cpu_of_mysqldump_to_ours": round(min(cpu_seconds["mysqldump"]) / min(cpu_seconds["ours"]), 2),

@@ -39,8 +39,8 @@ DAY, DAYS = 21_600, 180
 def measure(made: GeneratedArchive, first_kept: int, delay: float, *, dry_run: bool = False) -> dict[str, object]:
     """Prune the binlog archive once and count the S3 requests.
 
-    The result also shows how many requests were made for retained archive files, and how many of these files appeared
-    in listings.
+    The result has two separate counts for the archive files that pruning keeps: the requests for these files, and their
+    appearances in S3 listings.
     """
     listed: list[str] = []
 

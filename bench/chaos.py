@@ -46,7 +46,7 @@ AWAY_SECONDS = 6.0
 TRIES = 6
 """Maximum number of attempts per round. A round is retried if its drill finishes before it can be disrupted."""
 GENTLE = "repeat"
-"""The kind of round in which the drill is not disrupted."""
+"""The `kind` of a benchmark round in which the drill runs without disruption."""
 
 
 @dataclass
@@ -119,7 +119,7 @@ class Bench:
         self._clean_now = False
 
     def disturbed(self, kind: str, number: int, drill: Drill) -> Round:
-        """Run a drill and disrupt it at a random time within the duration of its last undisturbed run."""
+        """Run a drill and disrupt it after a random fraction of its last measured duration."""
         for attempt in range(TRIES):
             rng = random.Random(f"{self._seed}/{kind}/{number}/{attempt}")
             share = rng.random() if kind != "away" else 0.0
@@ -127,7 +127,7 @@ class Bench:
             try:
                 return self._round(result, drill, share * self.durations[drill.name], rng)
             except TooLate as late:
-                # The drill finished early, so plan the next attempt with its actual duration.
+                # The drill ended before it was disrupted, so base the next attempt on this shorter duration.
                 self.durations[drill.name] = late.took
         result.failures.append(f"the drill finished before the chosen time in all {TRIES} attempts")
         return result

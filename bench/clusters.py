@@ -139,7 +139,7 @@ def main(layout: str, delay_ms: int, rounds: int, baseline: bool) -> None:
             with closing(bucket_of(server.environment())) as bucket:
                 bucket.client.create_bucket(Bucket=server.bucket)
             newest = fill(kube, server.objects / server.bucket, environment, layout)
-            # An installed CLI has compiled bytecode, so run the CLI once to fill the bytecode cache before timing it.
+            # Run the CLI once before timing it, so that its bytecode is cached as in a real installation.
             os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
             os.environ.setdefault("PYTHONPYCACHEPREFIX", str(Path(folder) / "bytecode"))
             subprocess.run(

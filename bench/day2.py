@@ -102,7 +102,7 @@ def read(made: Run, outputs: Mapping[str, str]) -> None:
         made.downtime = float(text)
     if text := outputs.get("lost-writes"):
         made.lost = int(text)
-    # Fall back to the summary text, which is the only place where `switch-primary` reports in-doubt writes.
+    # `switch-primary` has no `in-doubt-writes` output, so fall back to the count in its `summary` text.
     match = DOUBT.search(outputs.get("summary", ""))
     if text := outputs.get("in-doubt-writes") or (match[1] if match else ""):
         made.in_doubt = int(text)

@@ -230,7 +230,7 @@ def create(kube: Kube, resource: str, version: str, kind: str, name: str, spec: 
 
 
 def wait(until: Any, what: str) -> None:
-    """Wait until `until` returns true, for at most `WAIT_SECONDS`."""
+    """Poll the condition `until`, and fail if it is not true within `WAIT_SECONDS`."""
     if not any(until() for _ in poll(WAIT_SECONDS, interval=0.5)):
         raise click.ClickException(f"timed out after {WAIT_SECONDS:.0f} s waiting for: {what}")
 

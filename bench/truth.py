@@ -74,7 +74,7 @@ class FrozenRouters(Fault):
                 os.kill(pid, signal.SIGCONT)
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Return proof of the fault if every Router process was seen to be stopped, and None otherwise."""
+        """Return proof of the fault if every Router process was in the stopped state, and None otherwise."""
         if not self._stopped or not self.frozen_seconds:
             return None
         at = evidence.injected_at
@@ -88,7 +88,7 @@ class Nothing(Crash):
         """Inject no fault."""
 
     def detection_timeout(self, target: Target) -> float:
-        """Return a short timeout, because the fault will never be detected."""
+        """Return a short timeout, because this fault has no effect that could be detected."""
         return 3.0
 
 
@@ -135,7 +135,7 @@ def lost(kube: Kube, cluster: str) -> tuple[dict[str, Any], Result]:
     assert primary is not None
     credentials = root_credentials(kube, kube.cluster(cluster))
     with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
-        # Deleting the row on the primary removes it from every member.
+        # Simulate a lost write by deleting its row on the primary. The deletion replicates to every member.
         sql = "DELETE FROM tiphys.ledger WHERE run = %s AND client = %s AND attempt = %s"
         query(connection, sql, (measurement.run, client, sequence))
     result = evaluate(measurement, verify(kube, measurement))

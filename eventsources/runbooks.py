@@ -32,7 +32,7 @@ TLS = {
 
 def build() -> dict[str, Any]:
     source = event_source(triggerable())
-    # `may-be-ignored` makes the local gateway answer 200 to resolved alerts, as Argo Events does.
+    # With `may-be-ignored`, the local platform answers a resolved alert with HTTP 200, as Argo Events does.
     extra = {"maxPayloadSize": LARGEST_ALERTS, "metadata": {"may-be-ignored": "true"}}
     source["spec"]["webhook"][ALERTS] = _endpoint(ALERTS) | extra
     return source

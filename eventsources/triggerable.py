@@ -42,8 +42,8 @@ LOSSES = frozenset({"delete-emptydir-data", "force", "empty-dir", "unmanaged"})
 """Parameters that allow data or pods to be lost in a node drain."""
 
 WITHHELD: dict[str, frozenset[str]] = {
-    # With these options, a caller could create an empty backup or back up a diverged member.
-    # Such a backup would become the newest, so `latest` would restore it and pruning would keep it.
+    # With these `backup` parameters, a webhook caller could create an empty backup or back up a diverged member.
+    # As the newest backup, an empty or diverged one would be restored as `latest` and kept by pruning.
     "backup": frozenset({"include", "exclude", "allow-diverged"}),
     # `mycnf` accepts any server option, including options that write arbitrary files or disable authentication.
     # A caller that can start drills must not also be able to change the cluster's drill, approval or backup settings.
@@ -52,24 +52,24 @@ WITHHELD: dict[str, frozenset[str]] = {
     "failover-drill": BRAKES | APPLICATION | {"allow-outage"},
     # Only a manual run may stop a whole cluster. The `drills` parameter is restricted separately, in `NARROWED`.
     "game-day": frozenset({"allow-outage"}),
-    # The operator's namespace depends on the installation, so callers have no reason to change it.
+    # The MySQL operator's namespace is the same for every run, so webhook callers have no reason to set it.
     "incident-report": frozenset({"operator-namespace"}),
-    # `replace` is withheld because it drops a schema regardless of its contents.
+    # Webhook callers may not set `replace`, because it drops a schema regardless of its contents.
     "load-sample-data": frozenset({"replace"}),
     # Only a manual run may allow data loss or drain a node that does not host a member.
     "node-drain-drill": BRAKES | APPLICATION | {"node", "target", *LOSSES},
-    # A caller can apply the cluster owner's retention rules, but cannot supply other rules.
+    # A webhook caller can prune with the cluster's configured retention rules, but cannot override them.
     "prune-backups": frozenset(RetentionRules.names()),
-    # `replace` is withheld because it replaces live tables with the recovered ones.
+    # Webhook callers may not set `replace`, because it overwrites live tables with the recovered ones.
     "recover-table": frozenset({"replace"}),
-    # `replace` is withheld because it replaces existing tables with the restored ones.
-    # `like` is withheld because it starts pods with another cluster's service account and Secrets.
-    # `restore` can create a cluster, so it also withholds the same parameters as `deploy-cluster`.
+    # Webhook callers may not set `replace`, because it overwrites existing tables with the restored ones.
+    # Webhook callers may not set `like`, because it starts pods with another cluster's service account and Secrets.
+    # `restore` can create a cluster, so the restrictions on `deploy-cluster` parameters apply to it too.
     "restore": frozenset({"replace", "like", "mycnf", "environment", "drills", "backups", "binlogs"}),
-    # `allow-outage` is withheld because it overrides a safety check.
+    # Webhook callers may not set `allow-outage`, because it overrides a safety check.
     "scale-cluster": frozenset({"allow-outage"}),
     "rolling-restart": APPLICATION | {"allow-outage"},
-    # `settings` is withheld because it accepts any server option. Callers can only reapply the stored configuration.
+    # `settings` accepts any server option, so webhook callers may only reapply the stored configuration.
     "set-config": frozenset({"settings", "allow-outage"}),
     # Only a manual run may set `accept`, which allows a topology change that makes some application writes fail.
     "set-topology": frozenset({"accept"}),
@@ -84,7 +84,7 @@ NARROWED: dict[str, dict[str, Text]] = {
     # Allow drill names but no per-drill parameters, which could select a node or permit data loss or an outage.
     "game-day": {"drills": NAMES_ONLY},
     # Allow a backup name but not an s3:// URL, which could point to any bucket.
-    # A dump's SQL runs as root, so accepting URLs would give root access to anyone who has the webhook token.
+    # A restore runs the dump's SQL as MySQL root, so a URL would give root access to anyone with the webhook token.
     "restore": {"backup": Text("a backup name", OBJECT_NAME.alphabet, 63, OBJECT_NAME.first, OBJECT_NAME.last)},
 }
 """Parameters that accept fewer values from a webhook than in a manual run, by template."""

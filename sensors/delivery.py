@@ -14,8 +14,8 @@ from steps.reap.dead_letters import LABEL
 RETRIES = {"steps": 3, "duration": "500ms", "factor": 2}
 """Retry settings for creating a run.
 
-The number of retries is low, because an event with a reused idempotency key fails on every attempt, and later events
-for the same runbook wait until its retries end.
+There are only a few retries, because an event with a reused idempotency key fails on every attempt. While such an event
+is being retried, later events for the same runbook have to wait.
 """
 
 LETTER_RETRIES = {"steps": 10, "duration": "1s", "factor": 2}

@@ -19,7 +19,7 @@ from workflows.security import events_pod
 __all__ = ["OVERLAY", "build", "sensor"]
 
 DISPATCH, OURS = "TIPHYS_DISPATCH", "TIPHYS_REPOSITORY"
-"""Names of two environment variables: one contains the event parser script, the other the allowed repository."""
+"""Names of the environment variables for the Lua script that parses GitHub events and for the allowed repository."""
 
 
 def build() -> dict[str, Any]:
@@ -30,7 +30,7 @@ def sensor(runbooks: Iterable[Runbook], repository: str = f"{OWNER}/{REPOSITORY}
     """Return a Sensor that starts the given runbooks on events from one repository."""
     known = list(runbooks)
     scripts = lua.environment()
-    # Keep the variables in this order, because patches address them by index.
+    # Keep the environment variables in this order, because patches to the Sensor refer to them by index.
     variables = {
         lua.VARIABLE: scripts[lua.VARIABLE],
         DISPATCH: Path(__file__).with_name("dispatch.lua").read_text(),

@@ -22,7 +22,7 @@ NORMALIZE = "TIPHYS_NORMALIZE"
 
 
 def normalizing(parameters: Iterable[Parameter]) -> str:
-    """Return the last statement of a ``transform`` script, which returns `event` with its values normalized."""
+    """Return the Lua statement that ends a ``transform`` script. It normalizes the parameter values in `event`."""
     forms = _table({f"[{_value(parameter.name)}]": parameter.form for parameter in parameters})
     return f'return assert(loadstring(os.getenv("{NORMALIZE}")))(event, {forms})\n'
 

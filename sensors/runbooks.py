@@ -55,9 +55,10 @@ def _dependency(runbook: Runbook) -> dict[str, Any]:
 
 
 def trigger(runbook: Runbook, origin: str) -> dict[str, Any]:
-    """Return the trigger that creates a run, with parameters from the event's `body` and the name from its `run`.
+    """Return the Sensor trigger that creates a run of `runbook`.
 
-    The run is labeled with `origin`, the source of the event.
+    The event's `body` field supplies the parameters, and its `run` field supplies the run's name. The run is labeled
+    with `origin`, the source of the event.
     """
     name = runbook.name
     sources: list[dict[str, Any]] = []

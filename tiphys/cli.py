@@ -51,7 +51,7 @@ class LazyGroup(click.Group):
     """A group that lists commands from `COMMANDS` and imports a module only to run its command."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the command names in table order, which follows typical use."""
+        """Return the command names in the order of `COMMANDS`, which is the order in which they are typically used."""
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:

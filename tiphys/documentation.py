@@ -10,7 +10,7 @@ from steps.log import events
 from tiphys.runs.listing import about
 
 PAGE = "../../docs/runbooks.md"
-"""Path of the page, relative to the rendered base folder."""
+"""Path of the generated runbook reference, relative to manifests/base."""
 
 _HEAD = """\
 <!-- Rendered by `tiphys render` from the templates; change those, not this page. -->

@@ -10,7 +10,7 @@ from typing import Any
 Object = dict[str, Any]
 
 PAGE = "../../docs/rights.md"
-"""Path of the page, relative to the rendered base folder."""
+"""Path of the generated RBAC reference, relative to manifests/base."""
 
 _HEAD = """\
 <!-- Rendered by `tiphys render` from manifests/base; change the roles there, not this page. -->

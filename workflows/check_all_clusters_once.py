@@ -44,7 +44,7 @@ def build() -> WorkflowTemplate:
             metrics=metrics.of_checked_cluster(),
         )
         with Steps(name="report-metrics", metrics=metrics.of_hourly_check()) as handler:
-            # Default to `[]`, because the output is missing if the pod never ran and empty if the step crashed.
+            # Default to `[]`. The `cluster-metrics` output is missing if the pod never ran, and empty if it crashed.
             clusters = f"{{{{={_CLUSTERS} == '' ? '[]' : {_CLUSTERS}}}}}"
             Step(name="record-metrics", template=record.name, arguments=values, with_param=clusters)
         template.on_exit = handler.name

@@ -85,7 +85,7 @@ def drill_template(
         )
         measure_container.affinity = affinity
         report = container(drill_report, timeout="15m", size=READING)
-        # Both report steps need the artifact folder, because they output the report's S3 key.
+        # `report` and `late_report` need the name of the artifact folder, because they output the report's S3 key.
         late_report = container(drill_late_report, timeout="5m", s3=True, size=READING)
         for each in (report, late_report):
             told_folder(each)
@@ -96,15 +96,15 @@ def drill_template(
             measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
             call(drill_report, report, artifacts={MEASUREMENT: measured})
         with Steps(name="afterwards"):
-            # Continue if the undo step fails. Argo marks it as failed after a Stop if it inherits a `retryStrategy`.
-            # The report runs after the undo, not in parallel, to give the measuring pod time to save its results.
+            # Continue if the undo step fails. In a stopped run, an inherited `retryStrategy` makes it fail.
+            # The report step runs after the undo step, which gives the measuring pod time to save its results.
             undo_step = call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
             undo_step.continue_on = ContinueOn(failed=True, error=True)
-            # Run the late report after every failure. The step does nothing if the run already has a report.
-            # `when` does not check for an existing report, because it would have to read `workflow.failures`.
-            # If Argo could not evaluate a condition on `workflow.failures`, it would not run the undo step either.
+            # Run the fallback report step after every failure. It does nothing if the run already has a report.
+            # The `when` condition could detect an existing report only by reading `workflow.failures`, which is risky.
+            # If Argo failed to evaluate a condition on `workflow.failures`, it would skip the undo step too.
             call(drill_late_report, late_report, when=AFTER_FAILURE)
-            # If the drill succeeded but the undo failed, repeat the undo. A second failure makes the run fail.
+            # If the drill succeeded but the undo step failed, repeat the undo step. If it fails again, the run fails.
             call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)
         preflight_outputs = f"{{{{steps.{preflight.name}.outputs.parameters"
         with Steps(name=name):

@@ -58,14 +58,14 @@ def build() -> WorkflowTemplate:
             call(game_day_run, run, values={APPROVED: f"{{{{inputs.parameters.{APPROVED}}}}}"})
             call(game_day_report, report)
         with Steps(name="afterwards"):
-            # Skip both steps after a successful run, which leaves no drill to stop and already has a report.
+            # Skip the stop and report steps after a success, because no drill is still running and a report exists.
             call(game_day_stop, stop, when=AFTER_FAILURE)
             call(game_day_late_report, late_report, when=AFTER_FAILURE)
         preflight_outputs = "{{steps.game-day-preflight.outputs.parameters"
         with Steps(name="game-day"):
             call(game_day_preflight, preflight)
             Step(name="approval", template=approval.name, when=f"{preflight_outputs}.needs-approval}}}} == true")
-            # `needs-approval` can be passed as `approved`, because this step runs only after the approval was given.
+            # If an approval was needed, it has been given by this point, so pass `needs-approval` as `approved`.
             approved = Parameter(name=APPROVED, value=f"{preflight_outputs}.needs-approval}}}}")
             Step(name="drills", template=drills.name, arguments=[approved], when=f"{preflight_outputs}.go}}}} == true")
     return template

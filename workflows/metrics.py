@@ -63,7 +63,7 @@ class Metric:
 
     Attributes:
         name: Name without `PREFIX`.
-        help: Description for the docs, and the help text of a metric that is not in `RELEASED_HELP`.
+        help: Description for the docs. It is also the Prometheus help text, unless `RELEASED_HELP` overrides it.
         value: Argo (expr) expression, evaluated when the run ends. It yields a number as a string, or "".
         when: Expression that decides whether the metric is emitted.
         runbooks: Template names. If empty, all templates with a `cluster` parameter emit the metric.
@@ -71,7 +71,7 @@ class Metric:
         fixed: Labels with constant values.
         counts: True for a counter, False for a gauge that holds the latest run's value.
         per_cluster: Whether the metric has the cluster label. If not, it covers the whole namespace.
-        key: Key that holds the value in each entry of the output `cluster-metrics`. The hourly check uses it.
+        key: JSON key from which the hourly check reads each cluster's value in its `cluster-metrics` output.
     """
 
     name: str
@@ -133,7 +133,7 @@ _START_TIME = f"{output('seconds')} == '' ? '' : string(now().Unix() - int(float
 
 
 def _backup(name: str, help: str, value: str) -> tuple[Metric, Metric]:
-    """Return a metric about full backups, for the two templates that can create a backup."""
+    """Return a metric about full backups, once for the `backup` template and once for `upgrade-cluster`."""
     has_backup = f"{output('bytes')} != '' && {output('seconds')} != ''"
     return (
         Metric(name, help, value, f"{has_backup} && {_IS_UNFILTERED}", ("backup",)),
@@ -248,8 +248,8 @@ METRICS = (
     _cluster_gauge(
         "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
     ),
-    # For this metric, `check-cluster` emits the time at which it ends rather than the time at which it started.
-    # A cluster counts as deleted if it was last seen before the latest hourly check, which may overlap this run.
+    # A `check-cluster` run reports its end time, not its start time, as the time when it last saw the cluster.
+    # If an hourly check began during the run, the run's earlier start time would make the cluster look deleted.
     Metric(
         "tiphys_cluster_seen_timestamp_seconds",
         "Time at which a check last found the cluster or its declaration, as a Unix timestamp.",
@@ -266,7 +266,7 @@ METRICS = (
         (HOURLY_CHECK,),
         per_cluster=False,
     ),
-    # `schedule-binlogs` emits the archive metrics, because Argo emits metrics when a run ends and archivers never end.
+    # Argo emits metrics when a run ends. Archiver runs never end, so `schedule-binlogs` emits the archive metrics.
     *(
         _result_gauge(f"tiphys_binlog_{name}", meaning, result, BINLOG_SCHEDULE, per_cluster=False)
         for name, result, meaning in (

@@ -72,7 +72,7 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
         spec.on_exit = HOOK
     else:
         # Wrap the container in a steps template, so that an error in the notification does not affect the run.
-        # Argo propagates errors from a hook's own template to the run, but not errors from the template's steps.
+        # Argo propagates an error to the run from a hook's top-level template, but not from a step nested in it.
         templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_step()])]))
         expression = f"{HAS_FAILED} || ({_IS_AUTOMATIC_REPORT})" if name == INCIDENT_TEMPLATE else HAS_FAILED
         spec.hooks = {**(spec.hooks or {}), "notify": LifecycleHook(template=HOOK, expression=expression)}

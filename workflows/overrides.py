@@ -34,10 +34,10 @@ class IndependentTemplate(WorkflowTemplate):
     """A WorkflowTemplate whose retries and deadlines do not depend on the controller's defaults."""
 
     def extend(self, spec: WorkflowSpec) -> None:
-        """Hook for subclasses to add templates to the spec before the controller's defaults are overridden."""
+        """Let a subclass add templates to `spec`. `build` calls this before it sets explicit retries and deadlines."""
 
     def build(self) -> WorkflowTemplateModel:
-        """Return the model, with an explicit value in each field that must not be inherited."""
+        """Return the Hera model, with explicit values in the fields that must not inherit the controller's defaults."""
         model = super().build()
         assert isinstance(model, WorkflowTemplateModel)
         # Set `kind` explicitly, because Hera would use the name of this subclass.
@@ -69,7 +69,7 @@ def _override_defaults(spec: WorkflowSpec) -> None:
 def _complete(strategy: RetryStrategy | None) -> RetryStrategy:
     """Fill in every field that affects retries. If `strategy` is None, return one that never retries."""
     if strategy is None:
-        # With `OnTransientError`, Argo keeps a failure's own message instead of reporting "No more retries left".
+        # With `OnTransientError`, Argo reports the step's error message instead of "No more retries left".
         strategy = RetryStrategy(limit=IntOrString(root="0"), retry_policy="OnTransientError")
     policy = strategy.retry_policy or ("Always" if strategy.expression else "OnFailure")
     backoff = strategy.backoff or Backoff(duration="1s")

@@ -46,7 +46,7 @@ ARTIFACT_FOLDER = "runs/{{workflow.name}}/{{workflow.uid}}"
 """Folder in the bucket for a run's artifacts. It includes the run's UID, because run names can be reused."""
 
 REPORT_FOLDER = "{{=trimPrefix(trim(trim(inputs.parameters['s3-prefix']), '/') + '/', '/')}}" + ARTIFACT_FOLDER
-"""`ARTIFACT_FOLDER` prefixed with the ``s3-prefix`` setting. Use it only in the template of a step with artifacts."""
+"""`ARTIFACT_FOLDER` prefixed with the ``s3-prefix`` setting. Only steps with output artifacts receive that setting."""
 
 WORTH_A_RETRY = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'"
 """Default retry condition. All steps that use it are idempotent.
@@ -69,7 +69,7 @@ PART_OF = {"app.kubernetes.io/part-of": "tiphys"}
 
 _SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 _PROTECTED = {_SAFE_TO_EVICT: "false", "karpenter.sh/do-not-disrupt": "true"}
-# Without this annotation, a pod's emptyDir volume would prevent the cluster autoscaler from removing its node.
+# The cluster autoscaler does not evict a pod with an emptyDir volume unless it is annotated as `safe-to-evict`.
 _EVICTABLE = {_SAFE_TO_EVICT: "true"}
 
 _VARIABLES = {"namespace": "namespace", "workflow": "name"}

@@ -1,4 +1,4 @@
-"""Cleans up after runs whose exit handler did not run, because they were terminated or lost their pod."""
+"""Cleans up after runs that missed their exit handler, such as terminated runs and runs that lost their pod."""
 
 from __future__ import annotations
 

@@ -18,6 +18,6 @@ def build() -> WorkflowTemplate:
         summary="Cleans up after interrupted runs.",
         service_account="tiphys-reap",
     ) as template:
-        # The step needs S3 access to finish the table swap of a terminated `recover-table` run, whose dump is in S3.
+        # `reap` needs the dump in S3 to finish the table swap of a terminated `recover-table` run.
         container(reap, timeout="5m", s3=True, s3_needed=False, backup_key=True, size=READING, evictable=True)
     return template

@@ -21,7 +21,7 @@ needs an approval. `dry-run` shows the plan.
 """
 
 PLANNED = ("claim-uid", "errant-gtids")
-"""Preflight outputs that are passed to the rebuild step, so that it discards only the data listed in the plan."""
+"""Preflight outputs that identify the data to discard. The rebuild step receives them, and discards nothing else."""
 
 
 def _planned(name: str) -> str:
@@ -46,7 +46,7 @@ def build() -> WorkflowTemplate:
         undo = container(drill_undo, timeout="5m")
         approval = approval_of("Delete this member's volume, as the output `plan` describes?")
         with Steps(name="afterwards"):
-            # Skip the cleanup of the ledger table, because this runbook writes no test rows.
+            # A rebuild writes no test rows, so skip cleaning up the table `tiphys.ledger`.
             call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
         with Steps(name="rebuild"):
             call(rebuild_preflight, preflight)

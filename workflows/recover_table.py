@@ -35,7 +35,7 @@ def build() -> WorkflowTemplate:
         entrypoint="recover",
         on_exit="afterwards",
         # Use a separate mutex, so that a recovery does not queue behind a backup.
-        # Only the final table swap needs exclusive access to the cluster, and it takes the cluster lock.
+        # Only the final table swap needs exclusive access, and the step takes the cluster lock for that swap.
         mutex="recover-{{workflow.parameters.cluster}}",
         service_account="tiphys-verifications",
     ) as template:

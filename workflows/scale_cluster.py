@@ -31,6 +31,6 @@ def build() -> WorkflowTemplate:
         container(scale_cluster)
         undo = container(drill_undo, timeout="5m")
         with Steps(name="afterwards"):
-            # Skip the cleanup of the ledger table, which would wait for a primary. This runbook writes no test rows.
+            # Scaling writes no test rows, so skip cleaning up `tiphys.ledger`. That cleanup would wait for a primary.
             call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
     return template

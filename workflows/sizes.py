@@ -35,7 +35,7 @@ READING = _size("50m", "128Mi", "2Gi")
 """Resources for a step that reads input of unbounded size, such as a drill's measurement or a list of all runs."""
 
 RUN_KIB = 380
-"""Memory that the `reap` step needs to hold one Workflow as both JSON and parsed objects, measured for a drill."""
+"""Memory that the `reap` step needs per Workflow, for its JSON text and parsed objects. Measured with a drill run."""
 
 MOVING = _size("250m", "320Mi", "2Gi")
 """Resources for a step that copies data.

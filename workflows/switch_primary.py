@@ -1,4 +1,4 @@
-"""Makes another member the primary."""
+"""Switches the primary role to a different member of the cluster."""
 
 from __future__ import annotations
 

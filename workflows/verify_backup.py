@@ -32,7 +32,7 @@ verdict is PASS, FAIL, INVALID or ABORTED; the report is HTML, JSON and JUnit XM
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler deletes the scratch cluster. After a stop, it also writes the report."""
+    """Return the template. Its exit handler deletes the scratch cluster, and writes a report if the run failed."""
     with runbook(
         "verify-backup",
         title="Verify a backup",

@@ -25,7 +25,7 @@ TIPHYS = str(Path(sys.executable).parent / "tiphys")
 WORKFLOW_LABEL = "workflows.argoproj.io/workflow"
 PATIENCE_SECONDS = 300.0
 UNLISTED = ("selfsubjectaccessreviews",)
-"""Resource kinds that have no stored objects."""
+"""Resource kinds that cannot be listed, because the API server does not store their objects."""
 
 
 class Stuck(Exception):

@@ -21,11 +21,11 @@ from tiphys.local.process.settings import PLATFORM_VARIABLE
 
 @dataclass(frozen=True)
 class Victim:
-    """A step's process that was alive when it was found.
+    """A running process of a workflow step, which the benchmark may kill.
 
     Attributes:
         started: Start time in clock ticks since boot. Together with the PID, it identifies the process uniquely.
-        after: The last event that the step had logged.
+        after: The step's latest log event at the time when the process was found.
     """
 
     pid: int
@@ -36,7 +36,7 @@ class Victim:
 
 @dataclass(frozen=True)
 class Process:
-    """One process of the platform. `state` is the state letter, as in proc(5)."""
+    """A process of the local platform. `state` is its one-letter state from /proc, such as T for stopped."""
 
     pid: int
     state: str
@@ -57,13 +57,13 @@ def victims(platform: Platform, workflow: str) -> list[Victim]:
 
 
 def kill(platform: Platform, victim: Victim) -> bool:
-    """Send SIGKILL to the process if it still exists and belongs to this platform. Return whether it was sent."""
+    """Send SIGKILL to `victim` if it is still running and belongs to `platform`. Return whether the signal was sent."""
     try:
         handle = os.pidfd_open(victim.pid)
     except ProcessLookupError:
         return False
     try:
-        # Read the status after opening the pidfd, which keeps referring to this process even if its PID is reused.
+        # Check the process's identity after opening the pidfd, so that a reused PID cannot receive the signal.
         stat = read_stat(victim.pid)
         if stat is None or not stat.alive or stat.started != victim.started or not _ours(platform.home, victim.pid):
             return False

@@ -41,8 +41,8 @@ def marks(objects: dict[str, list[Object]]) -> set[str]:
 class Traces:
     """Finds the leftovers of a drill.
 
-    NetworkPolicies and ConfigMap entries that existed before the benchmark are ignored. However, the drill journal and
-    policies with a `tiphys.dev/` label or annotation are always reported.
+    NetworkPolicies and ConfigMap entries that existed before the benchmark are ignored. There are two exceptions:
+    policies with a `tiphys.dev/` label or annotation, and entries in the ConfigMap where drills record their changes.
 
     Raises:
         StepError, ApiError: The platform does not respond.
@@ -135,7 +135,7 @@ def _is_of_cluster(pod: Object, cluster: str) -> bool:
 
 
 def _naming(objects: dict[str, list[Object]], workflow: str) -> list[str]:
-    """Return the objects that still refer to the drill, except for history records and finished pods."""
+    """Describe the objects that still mention `workflow`. Finished pods and the kinds in `MAY_NAME_IT` are ignored."""
     found = []
     for plural, listed in objects.items():
         if plural in MAY_NAME_IT:

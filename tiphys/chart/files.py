@@ -21,9 +21,9 @@ FOLDER = "../../charts/tiphys"
 """Location of the chart, relative to manifests/base."""
 OBJECTS = "objects"
 SHARED_EVENTS = "shared-events"
-"""Name of the chart folder with the Argo Events objects for a shared event bus. It replaces the folder `events`.
+"""Name of the folder of Argo Events objects that the chart uses instead of `events` if the event bus is shared.
 
-The chart's other object folders are named after the installable parts of Tiphys.
+Each of the chart's other object folders is named after an installable part of Tiphys.
 """
 NAMESPACE = "@NAMESPACE@"
 WEBHOOK = "tiphys-webhook"
@@ -55,11 +55,11 @@ def _on_shared_bus(objects: list[Object]) -> list[Object]:
     """Return the Argo Events objects that the installer would create for a shared event bus."""
     events = [manifest for manifest in objects if parts.part_of(manifest) == parts.EVENTS]
     # `move_to_shared_bus` would reject `@EVENTS_NAMESPACE@` as a namespace name.
-    # Pass a valid dummy name, and replace it with the placeholder afterwards.
+    # Pass a valid dummy namespace name, and replace it with `@EVENTS_NAMESPACE@` afterwards.
     text = json.dumps(shared_bus.move_to_shared_bus(events, NAMESPACE, "events-namespace-placeholder"))
     text = text.replace("events-namespace-placeholder", "@EVENTS_NAMESPACE@")
     text = text.replace(shared_bus.shared_name(WEBHOOK, NAMESPACE), SECRETS[WEBHOOK])
-    # Object names need their own namespace placeholder, because long namespace names are shortened in them.
+    # Use `@TEAM@` instead of `@NAMESPACE@` inside object names, where a long namespace name must be shortened.
     text = text.replace(f"-{NAMESPACE}-", "-@TEAM@-")
     return list(json.loads(text))
 
@@ -80,7 +80,7 @@ def _metadata() -> Object:
 def _with_placeholders(node: Any, key: str = "") -> Any:
     """Return a copy with placeholders for the step image and the Secret names."""
     if isinstance(node, dict) and node.get("resources") == ["secrets"] and node.get("resourceNames") == [NOTIFY_SECRET]:
-        # Replace the notification Secret's name only in RBAC rules, because a ServiceAccount and a Role use that name.
+        # A ServiceAccount and a Role have the same name as the notification Secret, so replace it only in RBAC rules.
         # The notification step needs no placeholder, because it reads the Secret's name from tiphys-settings.
         return {**node, "resourceNames": ["@NOTIFY_SECRET@"]}
     if isinstance(node, dict):

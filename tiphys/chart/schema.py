@@ -31,7 +31,7 @@ Booleans and numbers are allowed because YAML parses an unquoted `on` or `8` as 
 """
 _LABEL = _SCALAR | {"pattern": f"^({_LABEL_VALUE})?$"}
 _SETTING_RULES: dict[str, Object] = {
-    # Argo reads this setting directly, and fails every run if the value is not an integer.
+    # Argo reads `max-concurrent-runs` directly, and fails every run if the value is not an integer.
     "max-concurrent-runs": {"type": ["integer", "string"], "minimum": 1, "pattern": "^[1-9][0-9]*$"},
     "s3-prefix": {"type": ["string", "integer"], "pattern": "^/?([A-Za-z0-9_][A-Za-z0-9_.=-]*(/|$))*$"},
     KILL_SWITCH: {"description": "Not allowed. The chart refuses it, and explains how to set the kill switch."},
@@ -84,8 +84,8 @@ def values_schema(objects: list[Object]) -> Object:
         "global": {"type": "object"},
         "enabled": _BOOLEAN,
     }
-    # Mark the values that the templates need as required.
-    # Defaults are not enough, because a Helm user can remove a default by setting the value to null.
+    # Mark a value as required if the chart's templates cannot be rendered without it.
+    # Even a value with a default can be missing, because Helm removes a value that the user sets to null.
     for name in ("image", "s3", "backupKey"):
         values[name]["required"] = ["repository" if name == "image" else "existingSecret"]
     required = ["image", "s3", "backupKey", "artifactRepository", "argo", "nodePermissions", "events", "serviceAccount"]

@@ -148,7 +148,7 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
 
 
 def _spans(bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
-    """Return each backup's recoverable time span. An unreadable archive causes only a warning."""
+    """Return each backup's point-in-time recovery period. If the binlog archive is unreadable, only print a warning."""
     from steps.errors import StepError
     from tiphys.binlogs.status import backup_spans
 
@@ -169,8 +169,8 @@ def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog) -> dict[str, 
     try:
         clusters = clusters_with_declared(cluster)
     except NotFound:
-        # The MySQL operator is not installed here.
-        # Continue anyway, because the bucket may contain backups from another Kubernetes cluster.
+        # The InnoDBCluster CRD is missing, so this Kubernetes cluster has no MySQL operator.
+        # Continue without InnoDBClusters, because the bucket may contain backups from another Kubernetes cluster.
         clusters = []
     return decisions(catalog, clusters, cluster.namespace, active_leases(bucket, catalog.at)[0])
 

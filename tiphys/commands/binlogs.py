@@ -69,7 +69,7 @@ def _filter_options(function: Callable[..., Any]) -> Callable[..., Any]:
 _mysql = click.option(
     "--mysql",
     metavar="HOST:PORT",
-    help="Address of the live cluster, for column names that are in neither a backup nor the archive.",
+    help="Address of the live cluster. It is queried for column names if the backups and the archive lack them.",
 )
 
 

@@ -33,7 +33,7 @@ def clusters(cluster: Cluster, everywhere: bool, as_json: bool, endpoint: str | 
     try:
         rows, notes = survey(cluster, now, everywhere=everywhere, endpoint=endpoint)
     finally:
-        # Exclude the new objects from later garbage collections, including those at exit, to save time.
+        # Freeze the objects allocated so far, so that the garbage collector does not spend time on them, even at exit.
         gc.freeze()
         gc.enable()
     if as_json:

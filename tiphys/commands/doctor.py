@@ -116,12 +116,12 @@ def _examine(
     options = selection.select(kube, found, requested, parts, s3).options
     options = replace(
         options,
-        # The checks do not depend on these values, so placeholders are enough.
+        # No check depends on the host, the address range or the repository, so example values are enough.
         host=options.host or pack.EXAMPLE_HOST,
         allow=options.allow or (pack.EXAMPLE_RANGE,),
         repository=options.repository or pack.EXAMPLE_REPOSITORY,
         # If no instance ID was saved, use the ID on the installed objects.
-        # Helm and Kustomize installations have no saved options.
+        # Helm and Kustomize installations have no saved instance ID, because only `tiphys install` saves one.
         instance_id=instance.choose(requested.instance_id, options.instance_id or instance.id_of(found.objects)),
     )
     objects = pack.load(options, kube.namespace).objects

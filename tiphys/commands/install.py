@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from tiphys.install.selection import Selection
 
 WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
-"""Names of the doctor checks whose failure means that the installed objects can never become ready."""
+"""Names of the `tiphys doctor` checks that must pass for the installed objects to become ready."""
 
 
 @click.command()
@@ -158,7 +158,7 @@ def install(
         _preview(install_plan, diff=diff)
         return
     checks_image = then_wait and not skip_checks
-    # Check the step image before installing, because an upgrade to an image that cannot start would stop the backups.
+    # Check the step image before installing. After an upgrade to a broken image, no backup could run.
     # The image check needs a pod, so it is postponed if the namespace does not exist yet.
     had_namespace = plan.has_namespace(kube)
     if checks_image and had_namespace:

@@ -60,8 +60,8 @@ def part_options(function: Callable[..., Any]) -> Callable[..., Any]:
         click.option(
             "--node-permissions/--no-node-permissions",
             default=None,
-            help="Include the cluster-wide permissions that drain drills need. [default: unchanged; included in a "
-            "cluster's first installation unless you select parts]",
+            help="Include the cluster-wide permissions that drain drills need. [default: unchanged; a cluster's first "
+            "installation includes them unless you select parts, such as with --kit]",
         ),
         click.option(
             "--events/--no-events",
@@ -71,7 +71,7 @@ def part_options(function: Callable[..., Any]) -> Callable[..., Any]:
         click.option(
             "--kit",
             is_flag=True,
-            help="Select only the team kit (templates and schedules), without events or new node permissions.",
+            help="Select only the templates and schedules (the team kit). Omit events and add no node permissions.",
         ),
     ):
         function = option(function)

@@ -157,7 +157,7 @@ def down(purge: bool) -> None:
             if purge and not other_files(home):
                 # Skip MySQL's clean shutdown, which takes seconds, because the data is about to be deleted.
                 end(lambda: of_platform(home), grace=0.0)
-            # Stop the platform repeatedly, because a concurrent `tiphys up` may restart it right after it stops.
+            # Retry until no process is left, because a concurrent `tiphys up` may restart the platform.
             for _ in range(DOWN_TRIES):
                 if is_up(home):
                     _end_supervisor(home, live)
@@ -214,8 +214,8 @@ def _purge(home: Path) -> None:
             f"nothing was deleted: {home} is not a platform folder, because it contains {others}"
         )
     files = [path for path in home.iterdir() if path.name != FILE_SYSTEMS_OWN]
-    # Delete the platform's marker file last.
-    # If the purge is interrupted, the next purge needs the marker to recognize the folder.
+    # Delete the marker file, which identifies this as a platform folder, after all other files.
+    # If this purge is interrupted, the next purge can then still recognize the folder by its marker file.
     for path in sorted(files, key=lambda path: path.name == STAMP):
         try:
             if path.is_dir() and not path.is_symlink():

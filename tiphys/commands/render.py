@@ -33,8 +33,7 @@ def render(only_check: bool, out: Path) -> None:
     if only_check:
         problems += rendering.differences()
     else:
-        # If any file changed, render a second time.
-        # docs/rights.md is generated from the overlays on disk, which the first pass may have updated.
+        # Render again if any file changed, because docs/rights.md depends on overlays that may have just changed.
         if written := rendering.write():
             written = sorted({*written, *Rendering.of_project(rendering.base).write()})
         click.echo(f"{len(rendering.files)} files in {rendering.base}: {len(written)} changed")

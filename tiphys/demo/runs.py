@@ -107,7 +107,7 @@ class Runs:
         events = []
         for row in rows(run):
             if row.pod and row.phase == "Running":
-                with suppress(ToolError, HTTPError, OSError):  # The pod may be starting or already deleted.
+                with suppress(ToolError, HTTPError, OSError):  # A starting or deleted pod has no log to read.
                     for line in self._cluster.pod_log(row.pod, tail=20):
                         with suppress(ValueError, KeyError, TypeError):
                             events.append(json.loads(line)["event"])

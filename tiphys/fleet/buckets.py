@@ -45,7 +45,7 @@ class Buckets:
         bucket = self._opened.enter_context(open_bucket(settings, client))
         older = bucket.unprefixed
         # If the bucket has no Tiphys data outside the configured key prefix, search only under the prefix.
-        # This saves five requests per cluster.
+        # Skipping the search outside the prefix saves five S3 requests per cluster.
         if older is not None and not self._unprefixed.get(root, lambda: _may_have_data(older)):
             return bucket.own
         return bucket
@@ -81,7 +81,7 @@ def _may_have_data(root: Bucket) -> bool:
         return bool({FOLDER, VERIFICATIONS, BINLOGS, HISTORY} & set(root.folders("")))
     except ObjectUnreadable:
         # The bucket's root cannot be listed, so assume that it contains Tiphys data.
-        # An S3 policy may still allow listing the folders below the root.
+        # An S3 policy can deny listing the root and still allow listing the folders below it.
         return True
 
 

@@ -66,7 +66,7 @@ def read_namespace(cluster: Cluster, name: str, known: Sequence[Object] | None, 
 
     `known` contains the namespace's InnoDBClusters if the caller has already listed them. Otherwise it is None.
     """
-    cluster = copy.copy(cluster)  # The copy shares the original's HTTP connections.
+    cluster = copy.copy(cluster)  # The copied client shares the original client's HTTP connections.
     cluster.namespace = name
     try:
         clusters = list_clusters(cluster) if known is None else known

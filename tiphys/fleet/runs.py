@@ -18,7 +18,7 @@ SELECTORS = (
 """Label selectors for the runs of health checks and drills.
 
 Runs started from the Argo UI have no template label, so they cannot be selected by template. To include them, the
-second selector matches all unscheduled runs, except those of the unrelated templates that run most often.
+second selector matches every run that no CronWorkflow started. It excludes only four frequent, unrelated templates.
 """
 
 CHECK_EXPIRES = timedelta(hours=3)
@@ -31,7 +31,7 @@ _DRILLS = ("failover-drill", "node-drain-drill")
 def health_of(cluster: Object, runs: Sequence[Object], now: datetime) -> tuple[Result, str]:
     """Return a cluster's health and an explanatory note.
 
-    The health is the result of the last check, or the operator's current status if that is worse.
+    The health is the worse of two values: the result of the last health check, and the operator's current status.
     """
     meta = cluster["metadata"]
     created = parse_time(meta["creationTimestamp"])
@@ -60,7 +60,7 @@ def _operator_status(cluster: Object) -> tuple[str, str]:
     status = (cluster.get("status") or {}).get("cluster") or {}
     state, online, wanted = status.get("status"), status.get("onlineInstances", 0), cluster["spec"].get("instances", 1)
     # Treat ONLINE_PARTIAL as healthy if all members are online.
-    # The operator keeps reporting this status after a scale-down.
+    # The operator keeps reporting ONLINE_PARTIAL after a scale-down.
     if not state or state == "ONLINE" or (state == "ONLINE_PARTIAL" and online >= wanted):
         return OK, ""
     severity = WARNING if state.startswith("ONLINE") or state in ("PENDING", "INITIALIZING") else CRITICAL
@@ -68,7 +68,7 @@ def _operator_status(cluster: Object) -> tuple[str, str]:
 
 
 def last_drill(cluster: str, runs: Sequence[Object]) -> Result | None:
-    """Return the newest drill that has a verdict. Dry runs and refused drills have no verdict."""
+    """Return the cluster's newest drill that has a verdict. This excludes dry runs and drills that refused to start."""
     drills = [
         (at, outputs["verdict"], str(run["metadata"]["name"]))
         for run, at, outputs in _finished(runs, _DRILLS)

@@ -60,7 +60,7 @@ class StoredCluster:
         names = (f"{cluster}-{rest}" for rest in self._bucket.folders(f"{FOLDER}/{cluster}-"))
         self._names = sorted(name for name in names if (m := BACKUP_NAME.fullmatch(name)) and m["cluster"] == cluster)
         records = list_objects(self._bucket, f"{VERIFICATIONS}/{cluster}-") if self._names else []
-        self._records: dict[str, list[str]] = {}  # S3 keys by backup name, most recently verified first.
+        self._records: dict[str, list[str]] = {}  # S3 keys of each backup's verifications, newest first.
         for record in sorted(records, key=lambda item: (item.modified, item.key), reverse=True):
             if record.key.endswith(".json") and (name := record.key.split("/")[1]) in self._names:
                 self._records.setdefault(name, []).append(record.key)
@@ -86,7 +86,7 @@ class StoredCluster:
         return None
 
     def recoverable(self, created: datetime | None) -> Span | None:
-        """Return the newest recoverable period without a gap.
+        """Return the newest continuous period that point-in-time recovery can restore, or None if there is none.
 
         `created` is the cluster's creation time, or None if the cluster no longer exists.
         """
@@ -96,7 +96,7 @@ class StoredCluster:
         return None
 
     def last_drill(self) -> Result | None:
-        """Return the newest drill from the drill history, which game days write to the bucket."""
+        """Return the newest of the drill results that game days have stored in the bucket."""
         keys = self._bucket.keys(f"{HISTORY}/{self._namespace}/{self._cluster}/")
         key = max((key for key in keys if key.endswith(".json")), key=lambda key: key.rpartition("/")[2], default="")
         if not key:
@@ -108,10 +108,10 @@ class StoredCluster:
             raise StepError(f"the drill record {key} is damaged") from error
 
     def _span(self, extent: Extent) -> Span | None:
-        """Return the latest period to which a binlog history allows point-in-time recovery, or None if there is none.
+        """Return the latest period that can be recovered with the archived binlogs in `extent`, or None.
 
-        To save requests, the search begins with the backups taken around the start of the history. It stops as soon as
-        it finds a backup from which the binlogs can be replayed to the end of the history.
+        To save S3 requests, the search begins with the backups taken around the time of the oldest binlog. It stops at
+        the first backup from which the binlogs can be replayed to their end without a gap.
         """
         position = bisect_left(self._names, f"{self._cluster}-{extent.begin.astimezone(UTC):%Y%m%d-%H%M%S}")
         backups = []
@@ -145,7 +145,7 @@ class StoredCluster:
                 yield backup
             else:
                 # This backup belongs to a cluster with the same name in another namespace.
-                # The next backups may have to be skipped too, so prefetch their manifests in parallel.
+                # The next backups may belong to another namespace too, so prefetch their manifests in parallel.
                 for following in names[index + 1 : index + CONCURRENCY]:
                     self._manifests.request(following)
 

@@ -25,7 +25,7 @@ WORKERS = 32
 """Number of namespaces or clusters that are read concurrently. This is also the connection pool size."""
 
 _RUNS_KEPT = timedelta(days=7)
-"""Minimum time for which the Workflow of a game day is kept in Kubernetes."""
+"""Minimum time that Kubernetes keeps a game day's Workflow before it is deleted."""
 
 
 def survey(
@@ -85,7 +85,7 @@ def _row(namespace: Namespace, name: str, resource: Object | None, buckets: Buck
         row.mark_unknown(namespace.runs, "drill")
     row.drill = last_drill(name, runs)
     # Also read the drill history in S3 if no recent drill was found among the Workflows.
-    # A newer drill may have run whose Workflow has since been deleted.
+    # Old Workflows are deleted, so S3 may have the only record of the latest drill.
     needs_history = row.drill is None or row.drill.at is None or now - row.drill.at > _RUNS_KEPT
     with _or_unknown(row, *(field for field in DETAILS if needs_history or field != "drill")):
         if isinstance(namespace.settings, str):

@@ -46,7 +46,7 @@ def execute(kube: Kube, plan: Plan, remembered: dict[str, str], *, force: bool, 
         kube.delete(change.wanted)
         report(DELETE, change.name)
     # Delete our Secrets from any namespace that the installation no longer uses.
-    # The ApplySet parent is about to stop listing that namespace, so a later uninstall would not find the Secrets.
+    # A later uninstall would miss these Secrets, because it searches only the namespaces that the ApplySet lists.
     for secret in members(kube, {("", "Secret")}, old_namespaces - namespaces):
         if secret["metadata"]["namespace"] != kube.namespace:
             kube.delete(secret)

@@ -53,9 +53,9 @@ def owner(live: Object) -> str:
 def is_member(live: Object, namespace: str) -> bool:
     """Return whether an object was created by an install into `namespace`.
 
-    Objects with an owner reference are excluded, because they are deleted with their owner. For example, Argo Events
-    copies an EventBus's labels to the Secrets and the ConfigMap that it creates for the bus, so these would otherwise
-    look like ApplySet members.
+    Objects with an owner reference are excluded, because they are deleted with their owner. Such objects can have the
+    ApplySet label too. For example, Argo Events copies an EventBus's labels to the Secrets and the ConfigMap that it
+    creates for the bus.
     """
     return owner(live) == set_id(namespace) and not live["metadata"].get("ownerReferences")
 

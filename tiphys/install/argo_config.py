@@ -52,7 +52,7 @@ class ArgoConfig:
         return value
 
     def watches(self, namespace: str) -> bool:
-        """Return whether the controller watches a namespace. Its arguments take precedence over its ConfigMap."""
+        """Return whether the controller watches `namespace`. Command-line flags override the controller's ConfigMap."""
         watched = watched_namespaces(self.container, self.namespace) or {self.get("namespace") or namespace}
         return namespace in watched
 

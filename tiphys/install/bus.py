@@ -68,7 +68,7 @@ def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
             raise ToolError(
                 f"{change.name} must be replaced to change its volumes, but it is also used by {', '.join(others)}. "
                 "Argo Events does not delete a bus that is in use. Nothing was changed. Delete those objects, run "
-                "the install, and then apply them again"
+                "the install again, and then recreate them"
             )
         return Replacement(change.before, connected)
     return None

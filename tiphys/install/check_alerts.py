@@ -15,9 +15,9 @@ Object = dict[str, Any]
 
 
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
-    """Validate the ConfigMap that maps alerts to runbooks, against the parameter rules in `objects`.
+    """Validate the ConfigMap that maps alerts to runbooks.
 
-    Yield nothing if that ConfigMap does not exist or cannot be read.
+    The allowed runbooks and parameters come from `objects`. Yield nothing if the ConfigMap is missing or unreadable.
     """
     try:
         data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/configmaps/{MAPPING}").get("data") or {}

@@ -83,7 +83,7 @@ def check(kube: Kube, configs: list[ArgoConfig], instance_id: str, *, seen_all: 
 
 
 def check_installed(installed: list[Object], instance_id: str) -> Iterator[Finding]:
-    """Yield an error if an installed object would start runs whose instance ID is not `instance_id`.
+    """Yield an error if an installed object would start runs with an instance ID other than `instance_id`.
 
     This can happen if a Kustomize patch sets the ID on only some of the objects.
     """
@@ -151,8 +151,8 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     needed = archivers + SPARE_SLOTS
     if limit >= needed:
         return
-    # Report an error if fewer than two more Workflows can run.
-    # A game day and its drill are two Workflows that must run at the same time.
+    # It is an error if the limit leaves room for fewer than two Workflows besides the binlog archivers.
+    # A game day needs room for two Workflows, because it runs at the same time as its current drill.
     level = ERROR if limit - archivers < 2 else WARNING
     effect = "game days or all runs wait forever" if level == ERROR else "backups and cleanups may have to wait"
     text = f"{name} allows {limit} concurrent Workflows, and binlog archivers use {archivers} of them: {effect}"

@@ -20,9 +20,9 @@ STAND_IN = "mysql-local"
 """Image name of the stand-in operator for tests and trials (images/mysql-local)."""
 _LABEL = "app.kubernetes.io/"
 _MANAGED_LABELS = frozenset({"eventsource-name", "sensor-name", "mysql.oracle.com/cluster"})
-"""Labels on the workloads that a controller creates.
+"""Labels that mark a workload as created by Argo Events or by the MySQL operator.
 
-These workloads can use the controller's image, so the labels are needed to distinguish them from the controller.
+Such a workload can use the same image as the controller that created it, so the image cannot distinguish the two.
 """
 
 
@@ -40,7 +40,7 @@ class Controllers:
 
     @property
     def is_stand_in(self) -> bool:
-        """Whether the first controller found is the Tiphys stand-in for Oracle's MySQL operator."""
+        """Whether the controller is Tiphys's stand-in for Oracle's MySQL operator. Only `workloads[0]` is checked."""
         return any(_image(container) == STAND_IN for _, container in self.workloads[:1])
 
 
@@ -141,7 +141,7 @@ def _is_labelled(part: Upstream, labels: dict[str, str], name: str) -> bool:
     """
     if part.part_of not in (labels.get(f"{_LABEL}part-of"), labels.get(f"{_LABEL}name")):
         return False
-    # Argo Server has the same part-of label, so check the component too.
+    # Argo Server has the same `part-of` label as the controller, so check the `component` label too.
     return "controller" in labels.get(f"{_LABEL}component", name) or (part is upstream.MYSQL and name == part.part_of)
 
 

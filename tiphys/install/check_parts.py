@@ -20,7 +20,7 @@ _HELM_VALUES = {
     "s3": "s3.existingSecret",
     check_step_image.CHECK: "image.repository and imagePullSecrets",
 }
-"""For each check, the Helm chart values that its advice suggests in place of `tiphys install` options."""
+"""The Helm chart values that fix each failed check. Helm users are shown these instead of `tiphys install` options."""
 
 
 def check(kube: Kube, found: Existing, *, events: bool) -> Iterator[Finding]:
@@ -64,7 +64,7 @@ def for_helm(finding: Finding) -> Finding:
 
 
 def installed_accounts(kube: Kube) -> list[Object]:
-    """Return a list with the ServiceAccount that provides the steps' pull Secrets, or [] if it does not exist."""
+    """Return the ServiceAccount that has the steps' image pull Secrets, as a one-item list, or [] if it is missing."""
     account = existing.find(kube, "v1", "ServiceAccount", "tiphys-runbooks")
     return [account] if account else []
 

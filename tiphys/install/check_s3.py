@@ -55,7 +55,7 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
         is_unreachable = isinstance(cause, StepError) and cause.exit_code == 75
         if host.endswith(_CLUSTER_DOMAINS):
             # Report only a warning, because a cluster-internal host cannot be reached from outside the cluster.
-            # If there was a response, it may have come from a proxy instead of the S3 server.
+            # Even an HTTP error is inconclusive, because it may come from a proxy instead of the S3 server.
             return Finding(
                 "s3", WARNING, f"{where} has a cluster-internal address and cannot be checked from this machine"
             )

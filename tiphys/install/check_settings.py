@@ -42,7 +42,7 @@ def requeue_time(controllers: Controllers) -> Iterator[Finding]:
 def bus_version(kube: Kube, controllers: Controllers, objects: list[Object]) -> Iterator[Finding]:
     """Yield an error if Argo Events does not support the JetStream version of the EventBus.
 
-    Yields nothing if the controller's settings cannot be read.
+    Yield nothing if the settings of the Argo Events controller cannot be read.
     """
     for workload, _ in controllers.workloads[:1]:
         supported = _bus_versions(kube, workload)

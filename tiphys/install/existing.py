@@ -30,8 +30,8 @@ class Existing:
 
     @property
     def is_installed(self) -> bool:
-        # Look for the built-in template `backup` instead of any template with the Tiphys label.
-        # Custom runbooks have that label too, and they remain after an uninstall.
+        # Detect an installation by its built-in template `backup`, and not by the Tiphys label.
+        # Custom runbooks also have the Tiphys label, and they remain after an uninstall.
         return self.parent is not None or any(item["metadata"]["name"] == "backup" for item in self.templates)
 
     @property
@@ -88,7 +88,7 @@ def has_other_workflows(kube: Kube) -> bool:
             listed = kube.all(kube.resource(ownership.ARGO, kind))
         except (Forbidden, NotFound, UnknownKind):
             continue
-        # Ignore runs of this namespace's WorkflowTemplates, because the templates themselves are checked in this loop.
+        # Skip objects that only run a WorkflowTemplate of this namespace, because this loop checks the template itself.
         if any(not ownership.is_tiphys(item) and not _runs_local_template(item) for item in listed):
             return True
     return False

@@ -25,7 +25,7 @@ _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 
 
 def choose(requested: str, saved: str) -> str:
-    """Return the instance ID to use, given the value of --instance-id and the saved ID. "" means no ID."""
+    """Return the ID from `--instance-id`, or the saved ID if the option was omitted. `none` yields "" (no ID)."""
     return "" if requested == NONE else requested or saved
 
 

@@ -70,7 +70,7 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
             manifest["metadata"]["namespace"] = namespace
         if manifest["kind"] == "EventSource":
             # Update the namespaces that the EventSource watches.
-            # Kustomize does the same, as configured in base/namespace-fields.conf.
+            # Kustomize also rewrites the watched namespaces, because base/namespace-fields.conf lists that field.
             for watch in manifest["spec"].get("resource", {}).values():
                 watch["namespace"] = namespace
         for subject in manifest.get("subjects", []):

@@ -22,7 +22,7 @@ _ORDER = (
     "Sensor",
     "CronWorkflow",
 )
-"""Kinds that start runs are applied last, and therefore deleted first."""
+"""The order in which kinds are applied. Kinds that start runs come last, so an uninstall deletes them first."""
 
 
 def rank(kind: str) -> int:

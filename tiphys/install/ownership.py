@@ -44,7 +44,7 @@ def check(live: Object, namespace: str) -> None:
     if release := helm_release(live):
         raise NotOurs(f"{name} is managed by {release}")
     # Check only Argo objects for a name clash.
-    # All other objects are named `tiphys-*`, so an existing one is assumed to be meant for this installation.
+    # Our non-Argo objects are all named `tiphys-*`, so an existing object with such a name is assumed to be ours.
     if live["apiVersion"] == ARGO and not is_tiphys(live):
         raise NotOurs(f"{name} exists and is not part of Tiphys")
 
@@ -66,5 +66,5 @@ def other_users(kube: Kube, bus: Object) -> list[str]:
 
 
 def is_shared_bus(kube: Kube, live: Object) -> bool:
-    """Return whether an object is an EventBus that must be kept because it has clients outside this installation."""
+    """Return whether an object is an EventBus with clients outside this installation. Such a bus must be kept."""
     return live["kind"] == "EventBus" and bool(other_users(kube, live))

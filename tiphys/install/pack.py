@@ -187,7 +187,7 @@ def load(options: InstallOptions, namespace: str) -> Pack:
 
 def _is_selected(manifest: Object, options: InstallOptions) -> bool:
     # If an existing event bus is used, omit our EventBus.
-    # Also omit its NetworkPolicy and PodDisruptionBudget, which would otherwise apply to the existing bus's pods.
+    # Also omit our bus's NetworkPolicy and PodDisruptionBudget, which would select the existing bus's pods.
     if not options.own_bus and (manifest["kind"] == "EventBus" or manifest["metadata"]["name"] == "tiphys-eventbus"):
         return False
     optional = {

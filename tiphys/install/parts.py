@@ -13,7 +13,7 @@ KIT = "kit"
 It needs no long-running pods or cluster-wide permissions.
 """
 NODES = "nodes"
-"""The cluster-wide permissions, which an administrator grants to a namespace."""
+"""The node permissions part: cluster-wide RBAC rules for drain drills, which an administrator grants to a namespace."""
 EVENTS = "events"
 """The events part: the event bus, EventSources and Sensors, with their service accounts."""
 NAMESPACE = "namespace"

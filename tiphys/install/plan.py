@@ -27,7 +27,7 @@ class Change:
         wanted: The object to apply, or for a deletion, the existing object.
         before: The existing object, or None.
         after: The result of a server-side dry run, or `wanted` if the namespace does not exist yet.
-        conflicts: Fields that other managers have set to a different value.
+        conflicts: Fields that another field manager has set to a value other than the one in `wanted`.
         left: Values from other field managers that the install leaves unchanged.
     """
 
@@ -137,8 +137,8 @@ def stale(kube: Kube, parent: Object | None, desired: Iterable[Object], *, leave
         return (*applyset.group_kind(manifest), meta.get("namespace") or kube.namespace, meta["name"])
 
     names = set(map(identity, desired))
-    # Do not rely on the ApplySet parent for the kinds of the node permissions.
-    # The parent does not list these kinds if the permissions were granted with `--only-node-permissions`.
+    # Decide from `leave_nodes`, not from the ApplySet parent, whether to search for ClusterRoles and their bindings.
+    # After a grant with `--only-node-permissions`, the ApplySet parent lists neither ClusterRoles nor their bindings.
     kinds = applyset.kinds_of(parent) - node_permissions.KINDS - {("", "Namespace")}
     if not leave_nodes:
         kinds |= node_permissions.KINDS
@@ -172,7 +172,7 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
                     continue
                 except Forbidden:
                     # A user may have only limited access to the shared event bus's namespace.
-                    # In that namespace, skip the kinds that cannot be listed, except EventSources and Sensors.
+                    # In the bus's namespace, ignore a denied list request unless it is for EventSources or Sensors.
                     if namespace == kube.namespace or kind in ("EventSource", "Sensor"):
                         raise
                     continue
@@ -187,7 +187,7 @@ def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: boo
     if live is not None:
         ownership.check(live, kube.namespace)
         if desired["kind"] == "Namespace" and not applyset.owner(live):
-            # The namespace existed before the install, so leave it unmanaged.
+            # Tiphys did not create this namespace, so do not add it to the ApplySet.
             return Change(KEEP, desired, live, live)
     elif in_namespace and not namespace_exists:
         return Change(CREATE, desired, None, desired)
@@ -200,7 +200,7 @@ def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: boo
     except Conflict as error:
         conflicts = tuple(f"{cause['field']}: {cause['message']}" for cause in error.causes) or (error.message,)
         # Repeat the dry run with `force`, so that the diff can show the result of overwriting the conflicting fields.
-        # If the forced dry run fails too, the cause is not a conflict.
+        # A forced dry run cannot conflict, so any error from it has another cause and is left to propagate.
         after = kube.apply(desired, force=True, dry_run=True)
     except ToolError as error:
         raise type(error)(f"{display_name(desired)}: {error.message}") from error
@@ -239,10 +239,10 @@ def _comparable(manifest: Object) -> str:
 
 
 def without_foreign_values(desired: Object, live: Object | None) -> tuple[Object, tuple[str, ...]]:
-    """Remove the keys that other field managers own from a desired ConfigMap.
+    """Return the `desired` ConfigMap without the keys that other field managers own.
 
-    This keeps an upgrade from resetting settings such as the kill switch. Return the reduced ConfigMap, and a
-    description of each removed key whose live value differs from the desired value.
+    This keeps an upgrade from resetting a user's settings, such as the kill switch for drills. The second return value
+    describes each omitted key whose live value differs from the desired one.
     """
     if desired["kind"] != "ConfigMap" or live is None:
         return desired, ()

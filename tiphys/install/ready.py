@@ -14,7 +14,7 @@ Object = dict[str, Any]
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}
-"""The label that links a Deployment to its EventSource or Sensor, by kind. Its value is that object's name."""
+"""Deployment labels whose value is the name of the owning EventSource or Sensor, keyed by the owner's kind."""
 _POD_LABELS = {"EventBus": "eventbus-name", **_DEPLOYED}
 SETTLE_SECONDS = 10.0
 """How long new pods must stay ready before the install succeeds.

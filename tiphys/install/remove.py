@@ -205,7 +205,7 @@ def execute(kube: Kube, removal: Removal, *, seconds: float, report: Report) -> 
     deadline = polling.now() + seconds
     delete_objects(kube, removal.going[:-1], deadline, report)
     _remove(kube, removal.going[-1:], deadline, report)
-    # List the namespace's objects again, because dependents such as the event bus's volume claims are gone now.
+    # List the namespace's objects again, because the deletions also removed dependents such as volume claims.
     others = all_objects(kube)
     if removal.namespace is not None and not others:
         _remove_namespace(kube, removal.namespace, deadline, report)
@@ -232,10 +232,7 @@ def delete_objects(
 
 
 def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
-    """Return the objects that the `deleted` objects own and that still exist.
-
-    The volume claims of a deleted event bus are included.
-    """
+    """Return the remaining dependents of the `deleted` objects, including the volume claims of a deleted event bus."""
     listed = []
     for namespace in sorted({item["metadata"].get("namespace") or kube.namespace for item in deleted}):
         for version, kind in _DEPENDANT_KINDS:
@@ -264,7 +261,7 @@ def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
 def wait_until_gone(find_remaining: Callable[[], list[Object]], deadline: float, report: Report) -> list[Object]:
     """Poll until `find_remaining` returns nothing, reporting progress. Return the objects left at the deadline."""
     # Most objects disappear within one polling interval, so wait that long before reporting any progress.
-    # Wait for that first interval even if the deadline has passed.
+    # This initial wait happens even if `deadline` has already passed.
     for _ in polling.poll(PAUSE_SECONDS, interval=PAUSE_SECONDS):
         if not find_remaining():
             return []

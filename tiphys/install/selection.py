@@ -30,8 +30,8 @@ class Parts:
         shared = self.events_namespace not in ("", NONE)
         if self.kit and (self.events or self.node_permissions or shared):
             raise ToolError(
-                "--kit selects only the team kit. To add a part, omit --kit, and exclude the other part with "
-                "--no-events or --no-node-permissions"
+                "--kit selects only the team kit, so it cannot be combined with events or node permissions. Omit "
+                "--kit, and use --no-events or --no-node-permissions to exclude a part that you do not want"
             )
         if shared and self.events is False:
             raise ToolError("--events-namespace cannot be combined with --no-events; omit one of them")
@@ -66,7 +66,7 @@ def select(
     is_first = not found.is_installed and parts == Parts() and existing.is_first(kube, found.grant)
     events, events_namespace = _events(kube, saved, parts)
     if not events and (needing := _needing_events(requested)):
-        raise ToolError(f"{needing} configures the webhook, which is in the events part; add --events or omit it")
+        raise ToolError(f"{needing} configures the webhook, which needs events; omit that option, or add --events")
     nodes, leaves_nodes = _nodes(kube, found, parts, is_first)
     options = replace(
         _merged(requested, saved),
@@ -130,7 +130,7 @@ def _nodes(kube: Kube, found: Existing, parts: Parts, is_first: bool) -> tuple[b
     if not found.grant.is_visible or not node_permissions.may_manage(kube):
         return False, True
     # Keep existing node permissions even with `--kit`.
-    # Teams pass that option on every upgrade, and an upgrade must not revoke the permissions.
+    # Teams pass `--kit` on every upgrade, and an upgrade must not revoke their node permissions.
     return found.grant.exists and parts.node_permissions is None, False
 
 

@@ -38,13 +38,13 @@ _POD_LABELS = ("eventsource-name", "sensor-name")
 def shared_name(name: str, namespace: str) -> str:
     """Return the name of a team's object in the shared namespace.
 
-    For example, `tiphys-webhook` in namespace `shop` becomes `tiphys-shop-webhook`. The results are unique across teams
-    as long as no original name is a suffix of another name of the same kind.
+    For example, `tiphys-webhook` in namespace `shop` becomes `tiphys-shop-webhook`. Two teams cannot get the same
+    name, provided that no Tiphys object's name is a suffix of another object's name of the same kind.
     """
     if len(namespace) > LONGEST_NAMESPACE:
         namespace = f"{namespace[:22]}-{hashlib.sha256(namespace.encode()).hexdigest()[:8]}"
-    # Give the Secret `tiphys-tls` a different suffix to avoid a name collision.
-    # Otherwise, `tiphys-tls` in namespace `x-webhook` would get the same shared name as `tiphys-webhook-tls` in `x`.
+    # End the shared name of the Secret `tiphys-tls` with `ingress-tls` instead of `tls`, to avoid a name collision.
+    # Team `x-webhook`'s `tiphys-tls` and team `x`'s `tiphys-webhook-tls` would otherwise get the same shared name.
     ending = "ingress-tls" if name == "tiphys-tls" else name.removeprefix("tiphys-")
     return f"tiphys-{namespace}-{ending}"
 
@@ -59,9 +59,10 @@ def check_namespace(events_namespace: str) -> None:
 
 
 def move_to_shared_bus(objects: list[Object], namespace: str, events_namespace: str) -> list[Object]:
-    """Return the objects for `namespace`, changed to use the event bus `default` in `events_namespace`.
+    """Return a team's objects, changed to use the EventBus named `default` in `events_namespace`.
 
-    Call this after all other changes, because it renames objects. If `events_namespace` is "", nothing changes.
+    This function renames objects, so call it after any other transformation. If `events_namespace` is "", the objects
+    are returned unchanged.
 
     Raises:
         ToolError: `events_namespace` is not a valid namespace name.
@@ -119,7 +120,7 @@ def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:
             for endpoint in (*spec.get("webhook", {}).values(), *hooks, *(hook["webhook"] for hook in hooks)):
                 for field in _SECRET_FIELDS:
                     if field in endpoint:
-                        # Copy the Secret reference first.
+                        # Give each endpoint its own copy of the Secret reference.
                         # If several endpoints shared one dict, the caller would rename the Secret in it more than once.
                         endpoint[field] = dict(endpoint[field])
                         yield endpoint[field], "name"

@@ -10,7 +10,7 @@ from tiphys.monitoring.checks import existing, last_check, missing_backups, repo
 from tiphys.monitoring.queries import KEPT, by_namespace, latest, most, schedule_age, series
 
 PAGE = "../examples/prometheus-rule.yaml"
-"""Path of the rule file, relative to the rendered base folder."""
+"""Path of the generated PrometheusRule file, relative to manifests/base."""
 
 _HOUR = 3600
 _CRITICAL = '="critical"'
@@ -52,8 +52,7 @@ def _schedules(**matchers: str) -> str:
 def _overdue(last: str, seconds: int, installed: str) -> str:
     """Return a query for the namespaces in which the timestamp metric `last` is more than `seconds` old.
 
-    The query also matches a namespace that has never reported `last`, provided that the expression `installed` returns
-    a series for it.
+    `installed` is a query for the namespaces that should report `last`. Any of them that lacks the metric also matches.
     """
     return f"time() - {last} > {seconds} or (({installed}) unless {last})"
 

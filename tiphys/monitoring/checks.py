@@ -38,7 +38,7 @@ def existing(expression: str) -> str:
 
 
 def reported(selector: str, *labels: str) -> str:
-    """Return a query for the value that the last health check gave a gauge, even if Argo's controller has restarted.
+    """Return a query for a gauge's value at the last health check. The query works across Argo controller restarts.
 
     Each controller pod exports its own series, so there are several series after a restart. The query uses the series
     of the pod that recorded the cluster's latest check.
@@ -53,7 +53,7 @@ def backup_limit(**matchers: str) -> str:
 
 
 def _backup_since_check(**matchers: str) -> str:
-    """Return a query for the start time of a backup that finished after the last health check."""
+    """Return a query for the start time of the last backup run, if that run finished after the last health check."""
     start = _recent(series(_BACKUP_RUN, **matchers))
     end = most(f"{start} + {_recent(series('tiphys_backup_duration_seconds'))}")
     return f"({most(start)} and {end} > {most(_recent(series(_SEEN)))})"
@@ -62,8 +62,8 @@ def _backup_since_check(**matchers: str) -> str:
 def backup_age(**matchers: str) -> str:
     """Return a query for the age of the newest usable backup.
 
-    The age normally comes from the last health check, which reads the bucket. If a backup has finished since that
-    check, or if the check did not read the bucket, the start time of the last backup run is used instead.
+    The age normally comes from the last health check, which reads the bucket. It comes from the start time of the last
+    backup run in two cases: a backup has finished since the check, or the check did not read the bucket.
     """
     in_bucket = reported(series(_IN_BUCKET, **matchers))
     last_run = f"{latest(series(_BACKUP_RUN, **matchers))} unless {in_bucket} == {NO_BACKUP}"
@@ -73,8 +73,8 @@ def backup_age(**matchers: str) -> str:
 def stale_backups() -> str:
     """Return a query for the age of each cluster's newest backup, if that age exceeds the cluster's limit.
 
-    The age and the limit both come from health checks. If neither the cluster nor its namespace was checked recently,
-    the query falls back to the age of the last backup run and to the default limit.
+    The age and the limit both come from health checks. If no recent check covers the cluster or its namespace, the
+    query compares the age of the last backup run with the default limit instead.
     """
     by_default = (
         f"time() - {latest(series(_BACKUP_RUN))} > {BACKUP_DUE_HOURS * 3600} "

@@ -11,7 +11,7 @@ from tiphys.monitoring.checks import backup_age, backup_limit, existing, last_ch
 from tiphys.monitoring.queries import KEPT, added, by_namespace, latest, most, schedule_age, series
 
 PAGE = "../grafana/tiphys.json"
-"""Path of the dashboard file, relative to the rendered base folder."""
+"""Path of the generated Grafana dashboard, relative to manifests/base."""
 
 _SELECTED = {"cluster_namespace": '=~"$namespace"', "cluster": '=~"$cluster"'}
 _SOURCE = {"type": "prometheus", "uid": "${datasource}"}
@@ -268,8 +268,8 @@ def _source() -> dict[str, Any]:
 
 
 def _choice(name: str, label: str) -> dict[str, Any]:
-    # Also take label values from the health check's metric.
-    # Otherwise, the list would omit a cluster that has had hourly checks but no runs of its own.
+    # Fill the drop-down list from the health check's metric as well as from the run counter.
+    # The run counter alone would miss a cluster that is checked hourly but has never been the target of a run.
     names = "|".join(map(series, ("tiphys_runs_total", "tiphys_cluster_seen_timestamp_seconds")))
     query = f'label_values({{__name__=~"{names}"}}, {label})'
     return {

@@ -6,7 +6,7 @@ from tiphys.monitoring.alerts import ALERTS
 from workflows.metrics import METRICS
 
 PAGE = "../../docs/metrics.md"
-"""Path of the page, relative to the rendered base folder."""
+"""Path of the generated metrics reference, relative to manifests/base."""
 
 _HEAD = """\
 <!-- Rendered by `tiphys render` from workflows/metrics.py and tiphys/monitoring; change those, not this page. -->

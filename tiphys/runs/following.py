@@ -205,8 +205,8 @@ class ChangeLines:
             else _headline(workflow, all_steps)
         )
         run_row = Row("", 0, name, phase_of(workflow), headline, seconds_of(workflow), "", 1, at)
-        # Timestamps are in whole seconds, so break ties by nesting depth.
-        # A parent is then shown as starting before its child steps and ending after them.
+        # Timestamps are in whole seconds, so sort steps with the same timestamp by nesting depth.
+        # This order shows a parent step as starting before its child steps and ending after them.
         depths = {row.id: -row.depth if row.phase in DONE else row.depth for row in all_steps}
         steps = [row for row in all_steps if row.name != name]
         steps.sort(key=lambda row: (row.at or datetime.now(UTC), depths[row.id]))
@@ -238,7 +238,7 @@ class ChangeLines:
             return
         if row.phase == "Pending":
             if (row.id, row.message) in self._pending:
-                # Print each message only once. While an image pull keeps failing, two messages alternate endlessly.
+                # A failing image pull alternates between two messages, so print each pending message only once.
                 return
             self._pending.add((row.id, row.message))
         # Argo records only the start and the end of a step. For any other state change, show the current time.
@@ -251,7 +251,7 @@ class ChangeLines:
 
 STYLES = {"PASS": "bold green", "FAIL": "bold red", "INVALID": "bold yellow", "ABORTED": "bold yellow"}
 _FOR_PROGRAMS = ("checked-at", "cluster-metrics", "critical-findings")
-"""Outputs that are not displayed, because they exist for metrics and notifications and duplicate the summary."""
+"""Run outputs that are not displayed. They repeat the summary in a form meant for metrics and notifications."""
 
 
 def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
@@ -259,10 +259,10 @@ def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:
     hidden = (*leave_out, *_FOR_PROGRAMS)
     outputs = {name: value for name, value in outputs_of(workflow).items() if value and name not in hidden}
     if "report" in outputs:
-        # Relabel the output, so that users do not mistake its value for a local path.
+        # Label the `report` output as an S3 key, so that users do not mistake it for a local path.
         outputs["report (S3 key)"] = outputs.pop("report")
     if "plan" in outputs and "\n" not in outputs["plan"]:
-        # Wrap a single-line plan, but do not break at hyphens, which would split names such as `demo-0`.
+        # Wrap the `plan` output if it is one line. Do not break at hyphens, which would split names such as `demo-0`.
         outputs["plan"] = "\n".join(wrap(outputs["plan"], 80, break_long_words=False, break_on_hyphens=False))
     longest = max(map(len, outputs), default=0)
     ordered = sorted(outputs.items(), key=lambda item: ("\n" in item[1], item[0] != "verdict", item[0]))

@@ -23,8 +23,8 @@ _EXECUTOR = re.compile(r"time=\S+ level=\w+ msg=.* argo=true( .*)?")
 _EXECUTOR_ENDS = "sub-process exited"
 _EXIT_STATUS = re.compile(r"Error: (exit status \d+|signal: .+)")
 
-# Step images after 0.1.0 report by themselves that a template is too new for them (see `steps.template_version`).
-# Image 0.1.0 prints only click's usage error in that case, so the CLI adds this explanation.
+# Step images newer than 0.1.0 detect and report a template that is too new for them (see `steps.template_version`).
+# With a newer template, the 0.1.0 image prints only a click usage error, so the CLI adds this explanation.
 _OUTDATED_IMAGE = (
     "The step image is probably older than the template. Use the image of the Tiphys version that the templates were "
     "installed from. If you mirror the image or override its tag, update the mirror or the tag."

@@ -63,7 +63,7 @@ def stop(cluster: Cluster, name: str, shutdown: str) -> str:
         return str(patch["spec"]["shutdown"])
 
     try:
-        # On a conflict, read the run again and retry. If the run has started in the meantime, it needs its cleanup.
+        # Reread the run after a conflict. If it has started meanwhile, `Stop` must not be replaced with `Terminate`.
         return retry_or_raise_conflict(change)
     except Conflict as error:
         raise ToolError(

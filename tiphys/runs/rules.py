@@ -18,7 +18,7 @@ from tiphys.runs.suggest import did_you_mean
 def rules_by_parameter(template: dict[str, Any]) -> dict[str, Parameter]:
     """Return a template's parameters by name, in order.
 
-    If both the template and one of its steps declare a property of a parameter, the template takes precedence.
+    A property such as the help text can come from the template or from a step's option. The template takes precedence.
     """
     options = template_options(template, skip_strangers=True)
     rules = {}

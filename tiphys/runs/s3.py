@@ -51,7 +51,7 @@ def open_bucket(settings: Settings, shared_client: Any = None) -> Iterator[Bucke
             client, settings.bucket, write=settings.write, checksum=settings.checksum, prefix=settings.prefix
         )
         try:
-            # Do not retry, because the user is waiting.
+            # Test access with a single request and no retries, because the user is waiting.
             with translate_errors("list", settings.bucket):
                 client.list_objects_v2(Bucket=settings.bucket, Prefix=settings.prefix, MaxKeys=1)
             yield bucket
