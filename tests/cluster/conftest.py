@@ -33,7 +33,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.path.parent == Path(__file__).parent:
             item.add_marker(pytest.mark.timeout(TEST_SECONDS))
-    # The install test needs a cluster without Tiphys, so it runs before `real` creates the service accounts.
+    # Run the install test first. It needs a cluster without Tiphys, and the `real` fixture creates service accounts.
     items.sort(key=lambda item: item.path.name != "test_install.py")
 
 

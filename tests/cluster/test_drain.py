@@ -47,7 +47,7 @@ def group(name: str) -> Topology:
 
 
 def narrowed(found: NodeInventory, namespaces: Sequence[str]) -> NodeInventory:
-    """Restrict an inventory to the test's namespaces, so that no other pods are evicted."""
+    """Restrict a node's drain plan to the test's namespaces, so that no other pods are evicted."""
     return replace(found, decisions=[decision for decision in found.decisions if decision.namespace in namespaces])
 
 

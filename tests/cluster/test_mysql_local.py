@@ -1,4 +1,4 @@
-"""Tests that deploy a cluster with the trial image and delete its primary pod. They need TIPHYS_E2E_MYSQL=1.
+"""Tests that deploy a cluster with the `mysql-local` image and delete its primary pod. They need TIPHYS_E2E_MYSQL=1.
 
 The nodes must already have the image (images/mysql-local), and no other MySQL operator may be running.
 """

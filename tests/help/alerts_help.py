@@ -75,7 +75,7 @@ def run_for_payload(body: Object) -> Object | None:
 
 
 def run_for_change(old: Object | None, new: Object) -> Object | None:
-    """Return the Workflow that the Sensor creates for an update of a pod, or for its removal if `old` is None."""
+    """Return the Workflow that the Sensor creates when a pod is updated. If `old` is None, simulate a deletion."""
     return _triggered("watch", "servers", resource_event("UPDATE" if old else "DELETE", new, old))
 
 

@@ -91,9 +91,9 @@ class Archived:
 
     @contextmanager
     def archiving_across_forks(self, max_lag=1.0):
-        """Run an archiver like `archiving`, but continue after the GTID history forks.
+        """Run an archiver as `archiving` does, but continue if the source's GTID history diverges from the archive.
 
-        As in the real step, a fork starts a new binlog history. `self.archive` then refers to the new history.
+        Like the real step, this then starts a new archive. `self.archive` refers to the new archive afterwards.
         """
         ended = threading.Event()
 

@@ -55,7 +55,7 @@ class World:
 
 
 class Play:
-    """A workflow that runs in a `World`."""
+    """A simulated run of one workflow. `World` provides its manifests, locks and clock."""
 
     def __init__(self, world: World, manifest: str | Json, script: Script | None = None) -> None:
         workflow = yaml.load(manifest, yaml.CSafeLoader) if isinstance(manifest, str) else manifest
@@ -115,7 +115,7 @@ class Play:
         view.collected = PodOutputs({k: v for k, v in end.outputs.items() if k in known}, artifacts, end.problem)
 
     def go(self, passes: int = 60) -> Play:
-        """Run until the workflow ends or has to wait for time to pass or for input."""
+        """Run the workflow until it ends, or until it has to wait for a timer or for input."""
         for _ in range(passes):
             changed = self.step()
             for view in self.pods.values():

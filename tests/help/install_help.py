@@ -58,7 +58,7 @@ def versions(kube: Kube, api_version: str, *kinds: str) -> dict[str, str]:
 
 
 def node_bindings(kube: Kube) -> dict[str, str]:
-    """Return the role of each ClusterRoleBinding for the namespace."""
+    """Return the role of each ClusterRoleBinding that has a subject in the client's namespace."""
     return {
         binding["metadata"]["name"]: binding["roleRef"]["name"]
         for binding in kube.all(kube.resource(RBAC, "ClusterRoleBinding"))

@@ -138,8 +138,8 @@ class RandomHistory:
                 f"RENAME COLUMN {column} TO {new}",
             ]
         )
-        # Mark a column rename as not skippable.
-        # Without the rename, later row events would still apply, but their SQL would refer to a missing column.
+        # A column rename must never be skipped.
+        # Without the rename, later row events would still apply, but the equivalent SQL would use a missing column.
         self._run(f"ALTER TABLE {table} {clause}", skippable="RENAME" not in clause)
 
     def change_index(self):

@@ -57,7 +57,7 @@ def check_unchanged(project: Path) -> None:
 
 
 def record(project: Path) -> None:
-    """Add the current version to the record, unless it is already there."""
+    """Append the current version and the digest of its manifests to `RECORDS`, unless the version is already there."""
     check_unchanged(project)
     if not recorded_digests(project):
         with (project / RECORDS).open("a", encoding="utf-8") as file:
@@ -65,7 +65,7 @@ def record(project: Path) -> None:
 
 
 def verify(project: Path) -> None:
-    """Raise ReleaseError unless the current version is recorded with the current manifests."""
+    """Raise ReleaseError unless the digest recorded for the current version matches the current manifests."""
     if not recorded_digests(project):
         raise ReleaseError(
             f"Version {current_version(project)} is not in {RECORDS}. Run "

@@ -1,4 +1,4 @@
-"""A binlog archive in a real bucket, written by the archiver's PieceWriter from generated events."""
+"""Writes generated binlog events to an archive in a real bucket, using the archiver's `PieceWriter`."""
 
 import os
 import struct

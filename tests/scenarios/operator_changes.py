@@ -84,7 +84,8 @@ class Changes:
     def assert_matches(self, situation: str, since: int, pod: str = "") -> None:
         """Assert that the operator behaves as Oracle's operator did in the recording `situation`.
 
-        From line `since` on, the recorded changes must occur in order, and no forbidden change may occur.
+        Only the changes from index `since` onwards are checked. They must include the expected changes in order, and
+        none of the forbidden ones.
         """
         for fact in RECORDED[situation]:
             order = [line.format(pod=pod) for line in fact["order"]]

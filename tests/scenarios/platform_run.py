@@ -138,7 +138,10 @@ class Platform:
 
 
 def older_version() -> str:
-    """Return an older MySQL patch version for image tags. The local platform still runs its installed binary."""
+    """Return a MySQL patch version older than the installed one, for use in image tags.
+
+    The local platform still runs the installed binary for such a tag.
+    """
     return ".".join([*find().version.split(".")[:2], "1"])
 
 

@@ -94,7 +94,7 @@ class ShopClients:
             yield {"payments": (number, number % 90)}
 
     def _write(self, client, ended):
-        """Run a client's transactions, retrying each until its outcome is known so that the ledger stays exact."""
+        """Run a client's transactions. Retry each until its outcome is known, so that every commit is recorded."""
         changes, rows = self._changes(client), None
         while not ended.wait(0.2):
             began = time.monotonic()

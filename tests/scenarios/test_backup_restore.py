@@ -217,7 +217,7 @@ def test_all_members_get_the_rows_that_skip_the_binary_log(platform, snapshot, e
             run = platform.submit("restore", backup=snapshot["backup"], parallel=1, **new)
             exists = "SELECT 1 FROM information_schema.tables WHERE table_name = 'restore_unlogged'"
             eventually(lambda: query(connection, exists), "the load to start")
-            # Block the load at a small table, which is loaded after the large ones.
+            # Block the load by locking a small table. Small tables are loaded after the large ones.
             query(connection, "START TRANSACTION")
             assert query(connection, f"SELECT * FROM {SCHEMA}.departments FOR SHARE") == []
             eventually(lambda: query(connection, "TABLE performance_schema.data_lock_waits"), "the load to block")

@@ -126,7 +126,7 @@ def test_restore_into_a_new_cluster_matches_the_source(platform: Platform, demo:
     try:
         restored = platform.succeeds("restore", cluster=new, backup="latest", **{"from-cluster": demo}, **options)
         assert (restored.outputs["backup"], restored.outputs["change"]) == (backup.name, "created")
-        # Accept either outcome. On a slow machine, other scenarios write more transactions than a restore adopts.
+        # On a slow machine, other scenarios commit more transactions than a restore will mark as executed.
         within_limit = (
             sum(last - first + 1 for _, first, last in intervals(restored.outputs["gtid"])) <= MAX_TRANSACTIONS
         )

@@ -153,7 +153,7 @@ def test_scaling_up_and_down_keeps_settings_and_moves_the_primary(
     assert topology(platform, demo).is_whole and len(topology(platform, demo).members) == 4
     assert max_connections(platform, demo) == {222}, "the new server must read the setting from the ConfigMap"
     assert "4 servers tolerate no more failures than 3 servers" in platform.logs(up)
-    # Make the server that will be removed the primary, as a failover could.
+    # Make demo-3 the primary, as a failover could. The scale-down below removes that server.
     last = topology(platform, demo).member_in_pod("demo-3")
     assert last is not None
     run_sql(platform, demo, last.address, SERVER_PORT, f"SELECT group_replication_set_as_primary('{last.id}')")

@@ -31,7 +31,7 @@ OUTPUTS = {
 
 
 def ledgers(platform: Platform, cluster: str) -> list[Any]:
-    """Query for the drill's ledger schema. The result is empty once the schema has been dropped."""
+    """Query for the schema that holds a drill's test writes. The result is empty once the schema has been dropped."""
     primary = topology(platform, cluster).primary
     assert primary is not None
     credentials = root_credentials(platform.kube, platform.kube.cluster(cluster))
@@ -357,7 +357,7 @@ def test_reap_resumes_a_server_frozen_by_a_killed_drill(platform: Platform, clus
     assert process_state(server) not in ("T", "")
     assert lock_of(platform, cluster) is None
     wait_until_healthy(platform, cluster)
-    # Run `reap` again. Its first run could not drop the ledger schema, because there was no primary.
+    # Run `reap` again. Its first run found no primary, so it could not drop the schema with the drill's test writes.
     platform.run_schedule("reap")
 
 

@@ -99,7 +99,7 @@ async def healthy_pods(kube: Kube, name: str, servers: int) -> list[dict[str, An
     if len(pods) != servers or not all(is_ready(pod) for pod in pods):
         return None
     if any(names.ANNOTATION_CREATION in (pod["metadata"].get("annotations") or {}) for pod in pods):
-        # Not ready yet. If the group were killed now, it could restart from a member that is not in the metadata.
+        # The cluster is still being created. If killed now, it could restart from a member that is not in the metadata.
         return None
     if any(names.FINALIZER_MEMBER not in pod["metadata"]["finalizers"] for pod in pods):
         return None
@@ -193,7 +193,7 @@ async def test_cluster_survives_operator_kills_an_outage_scaling_and_deletion(
         restarts = {item["name"]: item["restartCount"] for item in pod["status"]["containerStatuses"]}
         assert restarts["mysql"] >= 1 and restarts["sidecar"] == 0
 
-    # A deleted primary pod leaves the group, and its replacement has the same data.
+    # When the primary's pod is deleted, its server leaves the group. The replacement pod has the same data.
     primary = next(pod for pod in pods if rows(pod["status"]["podIP"], "SELECT @@super_read_only") == [(0,)])
     await kube.delete("pods", primary["metadata"]["name"], NAMESPACE)
 
@@ -253,7 +253,7 @@ async def test_cluster_with_a_name_that_is_too_long_is_invalid(platform: Platfor
     obj = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": meta, "spec": spec}
     try:
         await kube.create("innodbclusters", obj)
-    except Exception as error:  # The API server may already reject a name that is too long.
+    except Exception as error:  # The API server may reject an overlong name before the operator sees it.
         assert "28" in str(error)
         return
 

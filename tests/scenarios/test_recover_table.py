@@ -42,7 +42,7 @@ def assert_nothing_left(platform, run):
 def held_before_swap(platform, run):
     """Pause a recovery before it swaps its tables, by holding the cluster lock on behalf of another run.
 
-    The block is entered once the recovery has staged its tables.
+    The body of the `with` statement runs once the recovery has loaded its staging tables.
     """
     kube = platform.kube
     wait_for(lambda: journal.find(kube, run), "the recovery to start")

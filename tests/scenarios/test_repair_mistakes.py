@@ -63,9 +63,9 @@ class Repairs:
         return done
 
     def find(self, mistake, filters, sign=""):
-        """Run the SQL in `mistake`, and return the suggested commands that preview and repair it.
+        """Run the SQL in `mistake`, and return the preview and repair commands that `tiphys binlogs list` suggests.
 
-        This waits until `tiphys binlogs list` shows the mistake and its output contains the text `sign`.
+        The listing is repeated until it shows the mistake and contains the text passed as `sign`.
         """
         command = f"tiphys binlogs list -c {CLUSTER} --since {datetime.now(UTC).isoformat()} {filters}"
         self.shop.sql(mistake)
@@ -106,7 +106,7 @@ class Repairs:
         assert not cluster_lock.read(self.platform.kube.cluster(CLUSTER))
 
     def deleted_rows_present(self):
-        """Count the initial rows of the customers that WRONG_DELETE removes."""
+        """Count how many of the original rows that `WRONG_DELETE` removes are present: customers, orders and items."""
         return self.shop.sql(
             f"SELECT COUNT(DISTINCT c.id) + COUNT(DISTINCT o.id) + COUNT(i.id) FROM shop.customers c"
             f" LEFT JOIN shop.orders o ON o.customer = c.id AND o.id < {3 * CUSTOMERS}"

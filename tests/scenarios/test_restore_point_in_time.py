@@ -211,7 +211,7 @@ def test_archive_gap_is_reported_before_a_cluster_is_created(platform, shop):
     shop.find_statement("orders", "DROP")
     done = platform.run("restore", cluster="never", create="true", backup=backup, until="latest")
     named = re.search(rf"has a gap after backup {backup}: (\S+)", platform.logs(done))
-    # The gap may be larger than the lost transactions, because the Router also writes.
+    # The reported gap may contain more than the lost transactions, because the Router also commits transactions.
     assert done.phase == "Failed" and GtidSet.parse(named[1]).contains(lost)
     assert platform.kube.find("innodbclusters", "never") is None
 

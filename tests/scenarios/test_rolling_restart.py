@@ -67,7 +67,7 @@ def test_unregistered_primary_blocks_runbooks_until_switch_primary_repairs_it(pl
         ):
             assert refused.phase == "Failed"
             assert f"does not list {unregistered} (including the primary)" in platform.logs(refused)
-    finally:  # Repair the cluster, which other tests share.
+    finally:  # Repair the cluster, because other tests share it.
         repair = platform.run("switch-primary", cluster=demo, to=registered, measure="false")
     assert repair.phase == "Succeeded", platform.logs(repair)
     wait_for(lambda: not snapshot(platform, demo).pending.reasons(), "the operator to register all members")

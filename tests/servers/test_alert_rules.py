@@ -236,7 +236,7 @@ def test_stale_backup_alerts_a_day_after_the_checks_and_the_controller_stopped(p
 
 
 def test_backup_alerts_fire_exactly_if_the_check_has_a_finding(promtool: Promtool) -> None:
-    """Cover each combination of age limit, opt-in label, cluster age and backups, with gauges from the real check."""
+    """Test each combination of age limit, opt-in label, cluster age and backups. The real check computes the gauges."""
     now, histories, expected = datetime.fromtimestamp(END, UTC), [], []
     states = ([], [(1, "")], [(3, "")], [(5, "PASS")], [(1, "FAIL")], [(1, "FAIL"), (3, "")])
     cases = [(a, b, c, d) for a in (2, 4) for b in ("on", "off") for c in (3, 100) for d in states]

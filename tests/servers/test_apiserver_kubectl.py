@@ -140,7 +140,7 @@ def test_a_node_is_cordoned_and_drained(api: ApiServer) -> None:
     api.kubectl("apply", "-f", "-", given=OBJECTS)
     api.kubectl("cordon", "node-1")
     assert rows(api.kubectl("get", "nodes"))[1][1] == "Ready,SchedulingDisabled"
-    # A Pending pod is not healthy, so it can be evicted. It stays Terminating because no kubelet runs.
+    # A Pending pod can be evicted. It then stays Terminating, because no kubelet runs.
     output = api.kubectl("drain", "node-1", "--force", "--ignore-daemonsets", "--timeout=2s", ok=False)
     assert "evicting pod tiphys/p" in output
     assert rows(api.kubectl("get", "pod", "p"))[1][2] == "Terminating"

@@ -121,7 +121,7 @@ def test_watch_from_an_expired_or_future_version_gets_410(api: ApiServer, core: 
     old = core.read_namespaced_config_map("a", NAMESPACE).metadata.resource_version
     put(core, "a", x="y")
     newest = core.read_namespaced_config_map("a", NAMESPACE).metadata.resource_version
-    api.stop()  # A restart clears the event history.
+    api.stop()  # Restarting the API server clears its history of watch events.
     api.start()
     with stream(api, f"resourceVersion={newest}&timeoutSeconds=1") as response:
         assert read_events(response) == []

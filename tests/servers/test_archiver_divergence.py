@@ -59,7 +59,7 @@ def test_diverged_secondary_is_avoided_and_forks_history_only_as_primary(pair, b
         pass
     assert avoided(capsys) == {"1"} and archived_notes(shop.archive, "a", "b") == [1, 1]
 
-    with shop.archiving_across_forks():  # The secondary now differs from transactions that are already archived.
+    with shop.archiving_across_forks():  # The secondary's transactions now conflict with those in the archive.
         pass
     assert avoided(capsys) == {"1"} and len(histories(shop)) == 1
 

@@ -56,7 +56,7 @@ def write(shop, note="''", applied_on=()):
 
 
 def archived(shop, gtids):
-    """Wait until `gtids` are archived, and return the ordinal of the member that sent the last piece."""
+    """Wait until `gtids` are archived. Return the ordinal of the member from which the newest archive file was read."""
     eventually(lambda: shop.archive.extent().last.known.contains(gtids))
     return int(shop.archive.extent().last.source.partition("/")[0][-1])
 
@@ -116,7 +116,7 @@ def test_every_kind_of_transaction_has_the_same_commit_time_on_all_members(shop,
     ):
         shop.commit(*statements)
     comparable = shop.executed() - before
-    # A transaction replicated from MySQL 5.7 has no commit timestamp.
+    # Simulate a transaction replicated from MySQL 5.7, which has no commit timestamp.
     shop.commit("SET original_commit_timestamp = 0", insert)
     write(shop, applied_on=group)
     gtids = shop.executed() - before

@@ -1,4 +1,4 @@
-"""Tests of how the archiver, the checks and a recovery handle a real server that reuses its GTIDs."""
+"""Tests of how archiving, health checks and recovery handle a real server that reuses its GTIDs."""
 
 import json
 import shutil

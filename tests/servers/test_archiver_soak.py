@@ -100,7 +100,8 @@ def test_gigabyte_transaction_is_archived_in_bounded_memory(make_world, monkeypa
     world = make_world(1)
     (primary,) = world.members
     sql(primary, "SET GLOBAL group_replication_transaction_size_limit = 0, GLOBAL max_allowed_packet = 1073741824")
-    noise = f"AES_ENCRYPT(REPEAT('x', {10**9 // rows}), n, RANDOM_BYTES(16))"  # incompressible data
+    # Encryption makes the data incompressible.
+    noise = f"AES_ENCRYPT(REPEAT('x', {10**9 // rows}), n, RANDOM_BYTES(16))"
     with session(primary.address, 3306, ROOT, read_timeout=1200) as connection:
         query(connection, f"SET cte_max_recursion_depth = {rows}, block_encryption_mode = 'aes-128-cbc'")
         numbers = f"WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < {rows})"

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from backup_server import alone
-from backup_server import standalone_server as standalone_server  # pytest fixture
+from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 from s3_faults import ALWAYS, Fault, Proxy, bucket_of, retries
 from s3_faults import Server as S3Server
@@ -113,7 +113,7 @@ def backup(server: Server, bucket: Bucket, keyring: Keyring | None = None) -> Ma
 
 @pytest.fixture(scope="module")
 def manifest(server: Server, sums: dict[str, int], faulty: tuple[S3Server, Proxy]) -> Manifest:
-    """An intact backup, stored under sound/."""
+    """The manifest of an intact backup, which is stored under the prefix `sound/`."""
     bucket = bucket_of(faulty[0].environment())
     manifest = backup(server, bucket)
     # Move the backup out of `backups/`, because other tests count the objects there.

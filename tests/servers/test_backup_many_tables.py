@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from backup_server import STANDALONE, alone, unique_cluster
-from backup_server import standalone_server as standalone_server  # pytest fixture
+from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 
 from steps.backup.step import back_up

@@ -8,7 +8,7 @@ from typing import Any
 import mysql.connector
 import pytest
 from backup_server import STANDALONE, alone
-from backup_server import standalone_server as standalone_server  # pytest fixture
+from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 
 from steps.backup.step import back_up

@@ -15,7 +15,7 @@ from typing import Any
 import mysql.connector
 import pytest
 from backup_server import STANDALONE, alone
-from backup_server import standalone_server as standalone_server  # pytest fixture
+from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from hypothesis import HealthCheck, Phase, given, settings
 from mysql_group import ROOT, Server
 from random_tables import INTEGERS, Table, numbered, quoted, table
@@ -67,7 +67,7 @@ SETTINGS = settings(
     deadline=None,
     suppress_health_check=list(HealthCheck),
     derandomize=False,
-    # Shrinking is useless here, because the tables are compared only after all of them have been generated.
+    # Disable Hypothesis's shrinking, because the tables are compared only after all of them have been generated.
     phases=[Phase.explicit, Phase.generate],
     database=None,
 )
@@ -197,7 +197,7 @@ def test_random_tables_round_trip(connection: Any, bucket: Bucket, collations: t
         wrong += differing(connection, bucket, tables[first : first + BATCH], first // BATCH)
     print({"taken": dict(ACCEPTED), "refused": dict(REJECTED.most_common(12))})
     assert not wrong, "\n\n".join(wrong[:8])
-    # A small sample may miss some types. The server must accept most of the tables.
+    # A small sample may miss some column types. The server must accept most of the tables.
     assert len(KINDS - set(ACCEPTED)) <= (0 if len(tables) >= 1000 else 8), ACCEPTED
     assert REJECTED.total() < len(tables) / 5, REJECTED
 

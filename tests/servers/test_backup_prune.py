@@ -141,7 +141,7 @@ def test_leftovers_of_killed_backups_are_removed_after_a_day(bucket: Bucket, age
 
 
 def put_encrypted_leftover(bucket: Bucket, days: float) -> str:
-    """Store the files of an interrupted encrypted backup, without the marker file that identifies its namespace."""
+    """Store the files of an interrupted encrypted backup. Omit the marker file that records the backup's namespace."""
     name = name_of(days)
     cipher = Cipher.new(Keyring(Key(os.urandom(32))), name)
     writer = BackupWriter(bucket, f"backups/{name}/", lambda _: None, cipher)

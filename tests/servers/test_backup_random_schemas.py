@@ -148,7 +148,7 @@ def test_non_innodb_tables_are_restored_into_a_group(admin, bucket):
         "CREATE TABLE old.cache (id INT PRIMARY KEY) ENGINE=MEMORY",
         f"CREATE TABLE old.filled (id INT PRIMARY KEY) ENGINE=MyISAM ROW_FORMAT=FIXED COMMENT '{comment}'",
         "CREATE TABLE old.unused (id INT) ENGINE=MyISAM",
-        "SET sql_log_bin = OFF",  # simulates rows written before the server joined a group
+        "SET sql_log_bin = OFF",  # Turn off binary logging to simulate rows written before the server joined a group.
         "INSERT INTO old.filled VALUES (7)",
         "SET sql_log_bin = ON",
     ):

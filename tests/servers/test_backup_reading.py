@@ -21,7 +21,7 @@ import mysql.connector
 import pytest
 import zstandard
 from backup_server import STANDALONE, alone, unique_cluster
-from backup_server import standalone_server as standalone_server  # pytest fixture
+from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 from waiting import eventually
 
@@ -313,7 +313,7 @@ def test_peak_memory_stays_within_the_limit_with_large_rows(
         ("sixties", "LONGTEXT", 60, 2),
     ):
         query(connection, f"CREATE TABLE large.{table} (id INT PRIMARY KEY AUTO_INCREMENT, b {kind})")
-        # Random content, so that it compresses poorly.
+        # Use random content, which compresses poorly.
         piece = f"REPEAT(TO_BASE64(RANDOM_BYTES(1000)), {megabytes * 740})"
         for _ in range(rows):
             query(connection, f"INSERT INTO large.{table} (b) VALUES ({piece})")
@@ -457,7 +457,7 @@ def test_unmatched_pattern_is_allowed_if_another_entry_matches(keyed: Manifest, 
 
 
 class RacingBucket(Bucket):
-    """A bucket that holds the first listing at a barrier, so that two backups both find their folder empty."""
+    """A bucket whose first listing waits at a barrier, so that two concurrent backups both find their folder empty."""
 
     def __init__(self, bucket: Bucket, both: threading.Barrier) -> None:
         super().__init__(bucket.client, bucket.name)

@@ -62,7 +62,7 @@ def cluster(name: str, annotations: dict[str, str] | None = None, **labels: str)
 
 @pytest.fixture
 def kube(kube: Kube) -> Kube:
-    """A client for a namespace that contains only the templates and one run of the schedule."""
+    """A client for a namespace that contains only the templates and one scheduled run."""
     for resource in ("innodbclusters", "workflows", "workflowtemplates"):
         for item in kube.all(resource):
             kube.delete(resource, item["metadata"]["name"], grace_seconds=0)
@@ -318,7 +318,7 @@ def test_scheduled_backup_waits_for_the_run_that_holds_the_cluster_mutex(holder:
 def test_every_template_that_changes_a_cluster_holds_its_lock(templates: list[dict[str, Any]]) -> None:
     free = {"check-cluster", "verify-backup", "incident-report", "notify-test", "dispatch-failure"}
     free |= {"reap-once", "check-all-clusters-once", "schedule-binlogs-once", "start-for-clusters"}
-    # These templates have their own mutex. Holding the cluster mutex would deadlock with a child run that needs it.
+    # These templates use a separate mutex. If they held the cluster mutex, a child run that needs it would deadlock.
     own = {
         "archive-binlogs": "binlogs-{{workflow.parameters.cluster}}",
         "game-day": "game-day-{{workflow.parameters.cluster}}",
@@ -331,7 +331,7 @@ def test_every_template_that_changes_a_cluster_holds_its_lock(templates: list[di
     for manifest in templates:
         name = manifest["metadata"]["name"]
         if name not in free:
-            # set-topology locks per container step, so that it does not hold the mutex while it waits for `lifetime`.
+            # set-topology takes the mutex in each step, so that the mutex is free during the `lifetime` wait.
             steps = [t for t in manifest["spec"]["templates"] if "container" in t and t["name"] != "tiphys-notify"]
             holders = steps if name == "set-topology" else [manifest["spec"]]
             for holder in holders:

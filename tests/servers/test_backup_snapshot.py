@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from backup_server import STANDALONE
-from backup_server import standalone_server as standalone_server  # pytest fixture
+from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 from waiting import FastClock, eventually
 

@@ -166,7 +166,7 @@ def test_show_reports_an_unusable_backup_in_one_line(s3: Server, name: str, expe
 
 
 def test_s3_problems_are_reported_in_one_line_with_advice(s3: Server, kube: Kube) -> None:
-    with socket.socket() as closed:  # bound but not listening, so connections are refused
+    with socket.socket() as closed:  # The socket is bound but not listening, so connections are refused.
         closed.bind(("127.0.0.1", 0))
         code, _, err = call("list", "--endpoint", f"http://127.0.0.1:{closed.getsockname()[1]}")
     assert code == 1 and "kubectl port-forward" in err and len(err.splitlines()) == 1

@@ -61,7 +61,10 @@ def long(bucket):
 
 @pytest.fixture(scope="module")
 def bundled(bucket):
-    """An archive with the encrypted pieces 950 to 1210. The file of piece 1001 is too large for a bundle."""
+    """An archive of encrypted binlog files, numbered 950 to 1210.
+
+    Small files are also combined into larger objects (bundles). File 1001 is too large for that.
+    """
     generated = GeneratedArchive(bucket, KEYRING, first=950).add(50).add(size=BUNDLED_BYTES).add(209)
     assert Bundler(generated.archive).write_missing() == 3
     return generated

@@ -1,4 +1,4 @@
-"""Tests of recoveries with statements about objects that the backup excludes, omits or changes."""
+"""Tests of replaying statements on objects that were excluded from the backup, omitted or changed."""
 
 import subprocess
 

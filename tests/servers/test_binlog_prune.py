@@ -31,7 +31,10 @@ from steps.s3.inventory import delete_objects, list_uploads
 
 NOW = datetime.now(UTC).replace(microsecond=0)
 FIRST, LAST = 997, 1003
-"""A binlog archive in which piece N holds transaction N. The pieces are two days apart and span two folders."""
+"""First and last file numbers of the test's binlog archive, in which file N contains transaction N.
+
+The files are two days apart and span two folders.
+"""
 
 
 def time_of(number):

@@ -1,7 +1,7 @@
-"""Tests that recover random SQL workloads with random excludes and skips, and compare the result with an oracle.
+"""Tests that recover random SQL workloads while excluding random objects and skipping random transactions.
 
-The oracle is a server that ran the same SQL without the skipped statements. TIPHYS_SEEDS=FIRST-LAST chooses the seeds
-of the long test, which prints the count of each verdict.
+The result is compared with an oracle: a server that ran the same SQL without the skipped statements. Set
+`TIPHYS_SEEDS=FIRST-LAST` to choose the seeds of the long test, which prints the count of each verdict.
 """
 
 import os
@@ -23,7 +23,10 @@ from steps.mysql.gtid import GtidSet
 
 
 def check_history(seed, source, copy, bucket):
-    """Recover a random history and compare it with the oracle. Return a label for the case and the verdict."""
+    """Recover a random SQL workload, and compare the result with a server that ran the same SQL directly.
+
+    Return a label that describes the case and its verdict.
+    """
     random = Random(seed)
     as_new(source)
     cluster = Archived([source], bucket)
@@ -68,9 +71,9 @@ def check_history(seed, source, copy, bucket):
 
 
 def parents_of_excluded(oracle, wanted):
-    """Return the tables that excluded tables reference through foreign keys.
+    """Return the parent tables of excluded tables, according to their foreign keys.
 
-    The oracle still has the excluded child rows, so it may reject changes to these parent tables.
+    The reference server (`oracle`) still has the excluded child rows, so it may reject changes to these parents.
     """
     return {
         (key["unique_constraint_schema"], key["referenced_table_name"])
@@ -80,7 +83,7 @@ def parents_of_excluded(oracle, wanted):
 
 
 def comparable(state, wanted, named):
-    """Return the objects that are neither excluded nor reported as missing."""
+    """Return the database objects to compare. Objects that are excluded or reported as missing are left out."""
     kept = {}
     for (kind, *name), attributes in state.items():
         if kind in GRANT_TABLES:
@@ -96,9 +99,9 @@ def comparable(state, wanted, named):
 
 
 DEPEND_ON_OTHERS = ("unique_constraint_name", "table_comment", "is_updatable", "checksum")
-"""Attributes that are not compared.
+"""Attributes that the comparison ignores.
 
-The checksum depends on the row format, and the rest change if a referenced table is missing.
+The checksum depends on the row format. The other attributes change if a referenced table is missing.
 """
 
 

@@ -42,7 +42,7 @@ def secret(name, **values):
 
 @pytest.fixture(scope="module")
 def bucket(bucket, kube):
-    """The shared bucket, with its location and keys in the Secret that the command reads."""
+    """The shared bucket. Its location and keys are stored in the Secret `tiphys-s3`, which `tiphys binlogs` reads."""
     location = {"endpoint": bucket.client.meta.endpoint_url, "region": "us-east-1", "bucket": bucket.name}
     kube.create("secrets", secret("tiphys-s3", **location, accessKey="key", secretKey="secret-of-tests"))
     return bucket
@@ -149,7 +149,7 @@ def test_large_rows_are_counted_in_bounded_memory(shop):
         finally:
             tracemalloc.stop()
 
-    run(shop, "binlogs status")  # load the modules before measuring memory
+    run(shop, "binlogs status")  # Run a command once to import its modules before measuring memory.
     _, baseline = peak(lambda: run(shop, "binlogs status"))
     found, used = peak(lambda: listed(shop))
     assert list(row_counts(found).values()) == [2, 2, 2, 3000]

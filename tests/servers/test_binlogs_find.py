@@ -11,9 +11,9 @@ import pytest
 from binlog_help import Archived, sql
 from mysql_group import ROOT
 from rich.cells import cell_len
-from test_binlogs_command import bucket as bucket  # pytest fixture
+from test_binlogs_command import bucket as bucket  # Imported as a pytest fixture.
 from test_binlogs_command import listed, run, secret
-from test_binlogs_command import shop as shop  # pytest fixture
+from test_binlogs_command import shop as shop  # Imported as a pytest fixture.
 
 from steps.binlogs.archive import Archive
 
@@ -141,7 +141,7 @@ def test_names_are_those_at_the_time_of_each_transaction(shop, kube, monkeypatch
         found = shown(shop, gtid)
         row = found["rows"][0]["after"]
         assert (f"{' '.join(row)}={row.get('s')}", found["tables"][0]["namesFrom"]) == (columns, f"backup {backup}")
-    # The column names come from the later backup.
+    # For a row that was written before the backup, the column names also come from that backup.
     assert shown(shop, early)["rows"][0]["after"] == {"id": 1, "note": "0x61"}
     kube.delete("secrets", "tiphys-backup-key")
 

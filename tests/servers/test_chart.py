@@ -58,7 +58,7 @@ def custom(custom_text: str) -> Objects:
 
 
 def installer_objects(namespace: str, **options: Any) -> list[Object]:
-    """Return the objects that `tiphys install` builds for an existing namespace. The default is the team kit only."""
+    """Return the objects that `tiphys install` builds for an existing namespace, by default with `--kit`."""
     kit = {"overlays": (), "events": False, "node_permissions": False, "suffixed": True, "own_namespace": False}
     return pack.load(pack.InstallOptions(**kit | options), namespace).objects
 
@@ -211,7 +211,7 @@ def test_common_labels_and_tolerations_reach_every_pod(custom: Objects) -> None:
         spec = item["spec"]
         pod = spec.get("template") or spec.get("jetstream") or spec
         assert labels <= pod["podMetadata" if pod is spec else "metadata"]["labels"].items()
-        # Tolerations must be set in only one place, because those of a step would replace those of its workflow.
+        # Tolerations must be set in only one place, because a step's tolerations would replace the workflow's.
         assert values_at(spec, "tolerations") == [pod["tolerations"]] == [[TOLERATION]]
 
 

@@ -54,7 +54,7 @@ def test_teams_get_separate_objects_and_cannot_grant_themselves_more(helm: Helm,
     for team, objects in (("orders", orders), ("payments", payments)):
         assert objects["ConfigMap", "tiphys-settings"]["data"]["s3-prefix"] == team
         assert f"{team}-db" in objects["ConfigMap", "tiphys-clusters"]["data"]
-        # The chart must not render these values, or Argo CD's self-heal and pruning would reset them.
+        # The chart must not render the kill switch or the drill journal, or Argo CD would reset them on a sync.
         assert "drills" not in objects["ConfigMap", "tiphys-settings"]["data"]
         assert "data" not in objects["ConfigMap", "tiphys-drills"]
         assert not {"Namespace", "Secret"} & {kind for kind, _ in objects}

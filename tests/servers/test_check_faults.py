@@ -216,7 +216,7 @@ def sign(folder: Path, days: int) -> None:
 
 @contextmanager
 def many_connections(world: World) -> Iterator[None]:
-    # Stay below the critical level with a margin, because connections from an earlier check may still be closing.
+    # Stay well below the critical connection count, because an earlier check's connections may still be closing.
     opened = [world.servers["demo-1"].connect() for _ in range(33)]
     world.sql("demo-1", "SET GLOBAL max_connections = 40")
     yield

@@ -37,7 +37,7 @@ def team(kube):
 
 @pytest.fixture
 def forbid(monkeypatch):
-    """Return a function that denies access to the ConfigMap, because the local API server does not enforce RBAC."""
+    """Return a function that denies access to `tiphys-clusters`. The local API server does not enforce RBAC."""
     get = Kube.get
 
     def denied(self, resource, name):
@@ -92,7 +92,7 @@ def test_schedule_starts_labelled_clusters_if_the_config_map_is_forbidden(team, 
 
 @pytest.fixture
 def old_template(monkeypatch):
-    """Set the environment as a template of 0.1.0 does."""
+    """Set the environment variables as the templates of release 0.1.0 do."""
     monkeypatch.setenv("TIPHYS_WORKFLOW", "run")
     monkeypatch.delenv("TIPHYS_TEMPLATE_VERSION", raising=False)
 

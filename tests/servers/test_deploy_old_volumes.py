@@ -125,7 +125,7 @@ def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Ser
         assert run_sql(server, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%'") == []
     first, last = (run_sql(server, "SELECT @@gtid_executed")[0][0] for server in servers)
     assert run_sql(servers[0], f"SELECT GTID_SUBTRACT('{last}', '{first}')") == [("",)]
-    # Dropping the old metadata must be logged, because a server with a new volume replays the binary logs.
+    # The old metadata must be dropped with binary logging on, because a server with a new volume replays the logs.
     assert run_sql(servers[0], f"SELECT GTID_SUBTRACT('{first}', '{last}') <> ''") == [(1,)]
     assert not any(OPERATOR.password in argument or ROOT.password in argument for argument in kube.arguments)
 

@@ -16,7 +16,7 @@ from steps.kube.client import Kube
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster, root_secret
 
 REJECTION = "version 99.0.0 must be between 8.0.27 and 9.1.0"
-"""The message of Oracle's operator."""
+"""The message with which Oracle's operator rejects an unsupported version."""
 
 
 @pytest.fixture

@@ -173,7 +173,7 @@ def test_member_that_lacks_rows_and_misses_the_cleanups_rejoins(kube, group):
         lose_row(group[2], run)
     with stopped(group, 2), primary(group) as connection:
         ledger_table.keep(connection, "kept")
-        ledger_table.prepare(connection, "run-1")  # simulate a retry
+        ledger_table.prepare(connection, "run-1")  # Simulate a retry of `run-1`.
         undo("run-2")
         assert query(connection, "SELECT DISTINCT run FROM tiphys.ledger") == [("kept",)]
         assert len(ledger_table.ids(connection, "kept")) == 3

@@ -114,7 +114,7 @@ def group(tmp_path_factory: pytest.TempPathFactory) -> Iterator[FakeKube]:
 @pytest.fixture
 def fake_kube(group: FakeKube, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeKube]:
     """The group with all members ONLINE. Frozen servers are resumed after the test, even if it fails."""
-    # Raise the limit, because write latency takes longer to stabilize on a loaded machine.
+    # Allow more time to reach a steady state, because write latency stabilizes slowly on a loaded machine.
     monkeypatch.setattr(run, "STEADY_LIMIT_SECONDS", 300.0)
     group.objects["configmaps", SETTINGS]["data"]["drills"], group.gone = "on", False
     eventually(lambda: group.topology().is_whole, "all members to be ONLINE", interval=0.2)
@@ -140,7 +140,7 @@ def drill(
 
     Return the measurement and the server that was frozen.
     """
-    # These limits are never reached unless a test overrides them.
+    # Set the abort limits so high that a drill reaches one only if a test lowers it.
     high_limits = {
         "abort_no_quorum_seconds": 500.0,
         "abort_no_primary_seconds": 500.0,
@@ -251,6 +251,6 @@ def test_fault_that_cannot_be_stopped_makes_the_drill_invalid(fake_kube: FakeKub
 
 
 def test_no_quorum_limit_aborts_the_drill(fake_kube: FakeKube) -> None:
-    """This test must run last, because the group does not recover."""
+    """This test must run last, because the group does not recover from the loss of quorum."""
     another = next(server for server in fake_kube.servers_ if server is not fake_kube.primary())
     assert_aborted(*drill(fake_kube, then=another.kill, abort_no_quorum_seconds=1.0), "the group had no quorum for")

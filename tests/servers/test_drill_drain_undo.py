@@ -236,7 +236,7 @@ def test_interrupted_drain_stops_evicting_and_uncordons(kube: Kube, monkeypatch:
 
 
 def test_no_eviction_while_a_member_is_missing_from_the_group(kube: Kube) -> None:
-    """The disruption budget is not enough, because a killed member's pod becomes Ready before the member rejoins."""
+    """A disruption budget cannot prevent this eviction, because a pod becomes Ready before its member rejoins."""
     kube.delete("poddisruptionbudgets", "demo-pdb")
     cluster = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": "demo"}}
     kube.create("innodbclusters", {**cluster, "spec": {"secretName": "none", "instances": 3}})
@@ -256,7 +256,7 @@ def test_undo_uncordons_only_the_nodes_of_its_workflow(kube: Kube) -> None:
 
 
 def test_reap_uncordons_the_nodes_of_deleted_workflows(kube: Kube) -> None:
-    """Reap finds these cordons even without a cluster lock. The node of a running drill stays cordoned."""
+    """Reap finds a deleted workflow's cordon even without a cluster lock. A running drill's node stays cordoned."""
     workflow = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": "alive"}, "spec": {}}
     kube.create("workflows", workflow)
     kube.patch("nodes", "node-2", {"spec": {"unschedulable": True}})
@@ -294,9 +294,10 @@ cordon(kube, "node-1", Cordon("run-1", "tiphys", "t"))
 undo.undo(kube, kube.cluster("demo"), noted)
 """
 WRITES = 6
-"""Number of API writes in a drill: creating and removing the journal entry, the lock and the cordon.
+"""Number of API writes in a drain drill.
 
-The journal entry is removed last.
+The drill creates and removes three things: its entry in the drill journal, the cluster lock and the cordon. The journal
+entry is removed last.
 """
 
 

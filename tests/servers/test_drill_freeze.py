@@ -137,7 +137,7 @@ def test_freeze_works_in_a_shared_pid_namespace_except_on_pid_1(tmp_path: Path) 
                 pod, container, ["nsenter", "--target", first, "--pid", "--mount", *command], timeout=timeout
             )
 
-    # PID 1 stands in for the pause container. The PID file holds the server's PID in the namespace.
+    # The shell is PID 1, like a pod's pause container. The PID file points to `sleep`, which simulates mysqld.
     script = f"sleep 600 & echo $! > {file}.new; mv {file}.new {file}; wait"
     pod = subprocess.Popen([*unshare, "sh", "-c", script])
     try:

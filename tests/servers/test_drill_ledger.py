@@ -1,4 +1,4 @@
-"""Tests that the outcomes that clients record in the write ledger match the rows on a real MySQL server."""
+"""Tests that compare the write outcomes recorded by a drill's clients with the rows on a real MySQL server."""
 
 import os
 import signal
@@ -241,7 +241,7 @@ def test_table_is_cleared_kept_and_dropped(connection: Any) -> None:
 def test_clear_all_drops_an_empty_table_and_tolerates_a_missing_one(
     connection: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One drill was killed before its first write, and another drill drops the table concurrently."""
+    """The table is empty if a drill is killed before its first write, and missing if another drill drops it."""
     ledger_table.prepare(connection, "killed")
     assert ledger_table.runs(connection) == [] and ledger_table.clear_all(connection, []) == []
     assert not ledger_table.exists(connection)

@@ -53,7 +53,7 @@ def frozen_pod(kube: Kube, name: str) -> dict[str, Any]:
 
 
 def test_drill_is_undone_without_the_cluster_secret(kube: Kube) -> None:
-    """The undo needs no password. If it did, deleting the Secret would leave the lock in place forever."""
+    """Undoing a drill needs no password. If it did, deleting the Secret would leave the cluster locked forever."""
     make_book(kube)
     for run, fault in (("a", "freeze"), ("b", "partition")):
         make_cluster(kube, run)

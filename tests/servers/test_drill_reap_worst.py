@@ -55,7 +55,7 @@ def drilled(kube: Kube, name: str) -> None:
 
 
 def noted(kube: Kube) -> list[str]:
-    """Return the workflow names from all cluster locks, followed by the names from the drill journal."""
+    """Return the names of the workflows that hold a cluster lock, followed by those in the drill journal."""
     found = [cluster_lock.read(cluster) for cluster in kube.all("innodbclusters")]
     return [lock.workflow for lock in found if lock] + [entry.lock.workflow for entry in journal.entries(kube)]
 
@@ -140,7 +140,7 @@ def test_slow_reap_keeps_the_lock_of_the_next_drill(kube: Kube, monkeypatch: pyt
 
 
 def test_drill_undone_while_reap_waits_is_not_undone_again(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A second undo could end the next drill's fault, such as a new freeze of the same process."""
+    """Undoing a drill twice could cancel the next drill's fault, such as a new freeze of the same process."""
     drilled(kube, "a")
     undone: list[str] = []
     monkeypatch.setitem(FAULTS, FAULT, CallbackFault(undone.append))

@@ -105,7 +105,7 @@ def test_invalid_handshake_gives_no_view_and_is_retried(gibberish: tuple[str, in
 
 
 def test_sampler_that_failed_to_start_stops_without_error() -> None:
-    """An error from `stop` would mask the startup error, and Argo needs that error's exit code to retry the step."""
+    """An error from `stop` would mask the startup error, whose exit code makes Argo retry the step."""
     group: Any = GroupSampler(kube(Temporary("no answer")), "demo", ROOT, Clock())
     with pytest.raises(Temporary):
         group.start()

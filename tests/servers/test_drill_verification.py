@@ -1,4 +1,4 @@
-"""Verification of the write ledger on a real server gives the same result when the step is retried."""
+"""Tests that verifying a drill's writes on a real server gives the same result when the step is retried."""
 
 from __future__ import annotations
 

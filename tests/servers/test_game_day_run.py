@@ -276,7 +276,7 @@ def test_drill_over_its_time_limit_is_stopped_and_the_next_one_runs(
 
 
 class ApprovalArgo(Argo):
-    """A controller whose workflows wait for approval."""
+    """A fake workflow controller whose workflows wait for approval."""
 
     def nodes(self, name: str) -> Object:
         supplied = [{"name": "approve", "valueFrom": {"supplied": {}}}]
@@ -320,7 +320,10 @@ def test_no_drill_starts_after_the_game_day_has_ended(
 
 
 def test_pending_drill_is_terminated_and_running_drill_is_stopped(kube: Kube) -> None:
-    """Argo ignores Stop while a workflow waits for its lock, but Terminate would skip the undo of a running drill."""
+    """Argo ignores Stop while a workflow waits for its lock, so a pending drill must be terminated.
+
+    A running drill must be stopped instead, because Terminate would skip its undo step.
+    """
     day_state = state.State("gd", "tiphys", "demo", state.now(), plan.read("switchover, crash, switchover"))
     names = [
         drill_runs.start(kube, drill_runs.manifest(day_state, "uid", number, entry))["metadata"]["name"]

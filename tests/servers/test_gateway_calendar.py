@@ -113,7 +113,7 @@ def test_each_event_fires_once_across_repeated_sigkills(platform: Settings) -> N
             wait_until(lambda least=rounds: len(times(home)) > least)  # type: ignore[misc]
     with gateway(platform):
         before = len(times(home))
-        # Wait for two more events. By then, the events that were missed during the restart have been caught up.
+        # Wait for two more events. By then, the gateway has fired the events that it missed during the restart.
         wait_until(lambda: len(times(home)) >= before + 2)
     found = times(home)
     assert gaps(found) == {timedelta(seconds=1)}, found
@@ -155,7 +155,7 @@ def test_events_in_the_same_minute_create_one_run(platform: Settings) -> None:
     log = home / "gateway.log"
     with gateway(platform):
         wait_until(lambda: len(re.findall(r'"workflow-accepted".*do-often', log.read_text())) > 2)
-        # Wait for the workflows, because an event at the start of a minute may be accepted but have no run yet.
+        # Wait until every accepted event has its Workflow, because the latest event may not have been delivered yet.
         name = r'"workflow": "(do-often-\d{8}-\d{4})"'
         wait_until(lambda: workflows(home).keys() == set(re.findall(name, log.read_text())))
     manifest = workflows(home)

@@ -67,7 +67,7 @@ def test_rate_limit_queues_events_and_rejected_event_becomes_a_dead_letter(own_a
         assert (read(letter).template, read(letter).workflow) == ("test-named", "test-named-k")
         assert read(letter).parameters == BODY and read(letter).origin == "webhook"
         assert (read(letter).arguments or {})["fault"] == "crash"
-        # The workflow name is free again, so the same request is accepted and produces a second dead letter.
+        # Once the failed event has left the gateway's store, the same request is accepted and fails again.
         eventually(lambda: "Not A Name" not in accepted(home))
         again = call(port, "/test-named", BODY, key="k")
         assert (again.status, again.json["duplicate"]) == (200, False)
@@ -77,7 +77,7 @@ def test_rate_limit_queues_events_and_rejected_event_becomes_a_dead_letter(own_a
             "the rate limit must delay the other events"
         )
     with running_gateway(settings):
-        # A restart resets the rate limiter and keeps the queued events.
+        # Restarting the gateway resets the rate limiter, but keeps the queued events.
         eventually(lambda: count_runs("test-slow") == 2)
 
 

@@ -47,7 +47,7 @@ def managed(server: Server, kube: Kube) -> Iterator[None]:
 
 @pytest.fixture
 def self_heal(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Restore the spec immediately after each change, as a sync does."""
+    """Revert the InnoDBCluster spec immediately after each change, as a GitOps sync does."""
     patch = Kube.patch
 
     def patch_and_revert(kube: Kube, resource: str, name: str, body: Any, **options: Any) -> Any:

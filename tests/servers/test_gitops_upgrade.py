@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from test_mysql_upgrade import Platform, assert_settled, pod_uids, upgrade
-from test_mysql_upgrade import platform as platform  # pytest fixture
+from test_mysql_upgrade import platform as platform  # Imported as a pytest fixture.
 
 from steps.errors import StepError
 from steps.upgrade_cluster.rollback import set_version

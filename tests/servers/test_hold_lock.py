@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from test_drill_reap_worst import kube as kube  # pytest fixture
+from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 
 from steps.errors import Refused, StepError, Temporary
 from steps.kube.client import Kube
@@ -23,7 +23,7 @@ def cluster(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def stored(kube: Kube) -> ClusterLock | None:
-    """Return the lock from the cluster's annotation, after checking that the journal contains the same lock."""
+    """Return the lock from the cluster's annotation, after checking that the drill journal contains the same lock."""
     lock = cluster_lock.read(kube.cluster("demo"))
     assert [entry.lock for entry in journal.entries(kube)] == ([lock] if lock else [])
     return lock

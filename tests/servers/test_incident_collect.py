@@ -46,7 +46,7 @@ def add_pod(api: ApiServer, kube: Kube, name: str, status: dict[str, Any], logs:
 
 @pytest.fixture(scope="module", autouse=True)
 def cluster(api: ApiServer, kube: Kube) -> None:
-    """A server in a crash loop after an OOM kill, and an operator."""
+    """Create an operator, and a cluster whose server is in a crash loop after an OOM kill."""
     kube.create("innodbclusters", new_cluster("demo", ClusterRequest(1, 0)))
     kube.patch("innodbclusters", "demo", {"status": {"createTime": SINCE.isoformat()}}, subresource="status")
     kube.create("secrets", root_secret("demo", PASSWORD))
@@ -121,7 +121,8 @@ def test_long_log_of_a_crash_loop_keeps_the_newest_lines(kube: Kube, monkeypatch
 def test_hung_sources_do_not_cost_the_others(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     release = threading.Event()
     monkeypatch.setattr(Kube, "routers", lambda *_: release.wait())
-    with socket.create_server((ADDRESS, 3306)):  # Like a frozen server, it accepts connections and never answers.
+    # Like a frozen server, this socket accepts connections and never answers.
+    with socket.create_server((ADDRESS, 3306)):
         try:
             evidence = Collector(kube, "demo", "mysql-operator", seconds=3).collect(SINCE)
         finally:

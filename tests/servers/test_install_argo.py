@@ -26,7 +26,7 @@ ROOT = Path(__file__).parents[2]
 
 @pytest.fixture
 def controller(kube):
-    """Return a function that adds a controller with the given ConfigMap data."""
+    """Return a function that adds an Argo workflow controller with the given ConfigMap data."""
     created = []
 
     def add(data, name=argo_config.DEFAULT_CONFIG_MAP, *args):

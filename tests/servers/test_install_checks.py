@@ -57,7 +57,7 @@ def put(kube: Kube, item: Object) -> None:
 
 @pytest.fixture
 def no_controllers(kube: Kube) -> Iterator[None]:
-    """Delete all controllers before and after a test."""
+    """Delete all Deployments and StatefulSets before and after a test."""
 
     def clear() -> None:
         for kind in ("Deployment", "StatefulSet"):
@@ -123,7 +123,7 @@ eventBus:
     - {version: latest, natsImage: "nats:2.10.10"}
     - {version: 2.10.10, natsImage: "nats:2.10.10"}
 """
-"""The version list as the official Helm chart 2.4.22 writes it."""
+"""The NATS versions that Argo Events supports, as its official Helm chart 2.4.22 lists them."""
 
 
 @pytest.mark.usefixtures("no_controllers")

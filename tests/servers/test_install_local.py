@@ -235,7 +235,7 @@ def test_bus_with_changed_volumes_is_replaced_after_a_warning(kube: Kube) -> Non
     run_bus(kube)
     assert "No change" in install() and uids() == after
 
-    # After an install by an older version, the EventBus spec may not match its StatefulSet.
+    # If an older Tiphys version installed the EventBus, its spec may not match its StatefulSet.
     live = kube.find(stateful)
     assert live is not None
     kube.delete(live)

@@ -1,4 +1,4 @@
-"""Tests of building the three Tiphys parts with `kubectl kustomize`, and of the kill switch across an upgrade."""
+"""Tests of building each installable part with `kubectl kustomize`, and of the kill switch across an upgrade."""
 
 from __future__ import annotations
 

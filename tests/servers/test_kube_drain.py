@@ -168,7 +168,7 @@ def test_reason_is_reported_if_an_evicted_pod_remains(kube: Kube) -> None:
 
 
 def drain_until(kube: Kube, evicted: dict[str, Any], reason: str) -> list[Eviction]:
-    """Drain one pod until `reason` is reported for it."""
+    """Keep trying to evict one pod until the drain's status message contains `reason`."""
     evictions: list[Eviction] = []
     decisions = decide([evicted], POLICY)
     drain(kube, "node-1", decisions, 40.0, stopped=lambda: reason in describe_remaining(evictions), results=evictions)
@@ -186,7 +186,7 @@ def test_pods_of_one_budget_take_turns_and_do_not_delay_other_pods(kube: Kube) -
     evictions: list[Eviction] = []
 
     def enough() -> bool:
-        """Return whether the unprotected pods are gone and the protected ones have been retried."""
+        """Return whether the pods without a disruption budget are gone, and the blocked evictions have been retried."""
         loose = [eviction for eviction in evictions if eviction.uid not in held]
         return (
             all(eviction.removed is not None for eviction in loose)

@@ -140,7 +140,7 @@ def test_each_connection_has_its_own_tls_context(kubeconfig: Path, monkeypatch: 
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig))
     with closing(client.connect("tiphys")) as kube:
         kube.all("pods")
-        kube.all("pods")  # The server closes the connection after each response.
+        kube.all("pods")  # This opens a second connection, because the server closes each one after its response.
     assert len(loaded) == len(set(loaded)) == 2
 
 

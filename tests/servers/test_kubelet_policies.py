@@ -86,7 +86,7 @@ def platform(tmp_path: Path) -> Iterator[Cluster]:
 
 
 class Peer:
-    """The remote end of the pod's incoming and outgoing connections."""
+    """The remote end of a test pod's incoming and outgoing connections."""
 
     def __init__(self, stack: ExitStack) -> None:
         self._stack = stack
@@ -157,7 +157,7 @@ async def test_isolation_survives_kubelet_restarts_and_connections_resume(platfo
                 with pytest.raises(TimeoutError):
                     far.connect(address, 0.5)
                 heard = far.heard(0.5, old)
-                # While the kubelet is down, new outgoing connections are not blocked, so check only the old ones.
+                # While the kubelet is down, new outgoing connections are not blocked, so check only the existing ones.
                 if not watched:
                     heard = {sock: what for sock, what in heard.items() if sock in (old, far.from_pod[0])}
                 assert heard == {}, "no data or reset may pass in either direction"

@@ -78,7 +78,7 @@ class Kubelet(threading.Thread):
                     leader = self.primary_address()
                     self.start_server(name, self.create_pod)
                     time.sleep(REGISTER_SECONDS)
-                    # The operator registers the member only if the primary has not changed since the join started.
+                    # Like the operator, add the member to the metadata only if the primary is still the same.
                     if self.primary_address() == leader:
                         self.query_one(leader, REGISTER, server.address, own, name)
                 elif process.poll() is not None:
@@ -158,7 +158,7 @@ def run(kubelet: Kubelet, options: RestartOptions, **more: Any) -> list[RestartE
     return events
 
 
-@pytest.mark.soak  # tests/scenarios/test_rolling_restart.py covers this on a full platform.
+@pytest.mark.soak  # A soak test, because tests/scenarios/test_rolling_restart.py covers the same case.
 def test_each_server_restarts_once_and_the_primary_last(kubelet: Kubelet) -> None:
     before, old = started(kubelet), primary(kubelet.kube)
     done = rolling_restart.function(
@@ -191,9 +191,8 @@ def test_method_server_skips_servers_that_were_already_restarted(kubelet: Kubele
     known = {spared: "an earlier identity", old: "an earlier identity"}
     assert identities(instances, Method.SERVER)[chosen]
     acquire_lock(kubelet.kube)
-    events = run(
-        kubelet, RestartOptions(Method.SERVER, original_identities=known)
-    )  # Only `chosen` has not been restarted since the identities were recorded.
+    # According to `known`, every server except `chosen` has already been restarted.
+    events = run(kubelet, RestartOptions(Method.SERVER, original_identities=known))
     after = started(kubelet)
     assert [each.kind for each in events] == ["restarting", "restarted"] and events[0].pod == chosen
     assert {name for name in before if after[name] != before[name]} == {chosen}
@@ -220,7 +219,7 @@ def test_group_elects_a_primary_if_switching_to_a_newer_member_is_refused(kubele
     assert events[-1].pod == old != primary(kubelet.kube)
 
 
-@pytest.mark.soak  # This is marked as soak because test_mysql_upgrade.py already covers a server that does not rejoin.
+@pytest.mark.soak  # Marked as a soak test because test_mysql_upgrade.py already covers a server that does not rejoin.
 def test_restart_stops_at_a_member_that_does_not_rejoin_and_resumes(kubelet: Kubelet) -> None:
     before, old = started(kubelet), primary(kubelet.kube)
     first = max(set(before) - {old})
@@ -265,7 +264,7 @@ def test_budget_that_blocks_the_eviction_is_named(kubelet: Kubelet, monkeypatch:
 def test_no_eviction_if_a_member_left_while_a_budget_blocked_it(
     kubelet: Kubelet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The disruption budget is not enough, because a killed member's pod becomes Ready before the member rejoins."""
+    """A disruption budget cannot prevent this eviction, because a pod becomes Ready before its member rejoins."""
     before, kube = started(kubelet), kubelet.kube
     monkeypatch.setattr(core, "STABLE_TIMEOUT", 2.0)
     selector = {"matchLabels": {"mysql.oracle.com/cluster": "demo"}}

@@ -13,10 +13,10 @@ from typing import Any
 import mysql.connector
 import pytest
 from mysql_group import REPLICATION, ROOT, Server
-from test_mysql_switch_primary import kube as kube  # pytest fixture
-from test_mysql_switch_primary import place as place  # pytest fixture
+from test_mysql_switch_primary import kube as kube  # Imported as a pytest fixture.
+from test_mysql_switch_primary import place as place  # Imported as a pytest fixture.
 from test_mysql_switch_primary import run
-from test_mysql_switch_primary import servers as servers  # pytest fixture
+from test_mysql_switch_primary import servers as servers  # Imported as a pytest fixture.
 from waiting import eventually
 
 from steps.drills.guards import DrillFacts
@@ -140,7 +140,7 @@ def test_other_runbooks_are_refused_in_multi_primary_mode(kube: Kube) -> None:
             namespace="tiphys", cluster="demo", servers=None, routers=2, delete_claims=False, allow_outage=False,
             dry_run=False, timeout_seconds=30,
         )  # fmt: skip
-    # A run that passed its checks before the mode changed is still refused when it tries to acquire the lock.
+    # The lock also refuses a drill, in case its safety checks passed before the switch to multi-primary mode.
     with pytest.raises(Refused, match="is in multi-primary mode"):
         cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("drill-1", "kill", cluster_lock.now()))
     assert DrillFacts.__dataclass_fields__["lock"], "drills' guards read the same annotation"
@@ -157,7 +157,7 @@ def test_mode_with_a_lifetime_is_reverted_by_undo_or_reap(kube: Kube) -> None:
     assert outputs.goes_back and outputs.expires and primaries(kube) == ALL
     undo("run-2")
     assert primaries(kube) == ALL, "the undo of another workflow changes nothing"
-    undo("run-1")  # The exit handler runs after Stop.
+    undo("run-1")  # Simulate the exit handler, which runs after Stop.
     assert primaries(kube) == "demo-0" and mode_record(kube) is None
     undo("run-1")
 
@@ -166,7 +166,8 @@ def test_mode_with_a_lifetime_is_reverted_by_undo_or_reap(kube: Kube) -> None:
     kube.patch("workflows", "run-1", {"status": {"phase": "Running"}})
     change("multi-primary", lifetime="30m")
     assert reap.function(namespace="tiphys").reaped == 0 and primaries(kube) == ALL
-    kube.patch("workflows", "run-1", {"status": {"phase": "Failed"}})  # Terminate skips the exit handler.
+    # Simulate Terminate, which skips the exit handler.
+    kube.patch("workflows", "run-1", {"status": {"phase": "Failed"}})
     assert reap.function(namespace="tiphys").reaped == 1
     assert primaries(kube) == "demo-0" and mode_record(kube) is None
     kube.delete("workflows", "run-1")

@@ -73,7 +73,10 @@ def place(group: list[Server], api: ApiServer) -> Iterator[Kube]:
 
 @pytest.fixture
 def kube(place: Kube) -> Iterator[Kube]:
-    """The client from the `place` fixture. Restores the SIGTERM handler afterwards, because the steps replace it."""
+    """The Kubernetes client from the `place` fixture.
+
+    The steps replace the SIGTERM handler, so the original handler is restored after the test.
+    """
     before = signal.getsignal(signal.SIGTERM)
     yield place
     signal.signal(signal.SIGTERM, before)
@@ -188,7 +191,7 @@ def test_interrupted_switch_is_resumed_and_not_repeated(kube: Kube, servers: lis
     new = another(kube)
     before = {"from": primary(kube), "to": new}
     cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("switch-1", NAME, cluster_lock.now(), before))
-    # If the step is killed before the switch, a retry keeps the saved choice even if another member is now better.
+    # If the step is killed before the switch, a retry keeps the saved target even if another member now ranks higher.
     assert switch().new_primary == new == primary(kube)
     cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("switch-1", NAME, cluster_lock.now(), before))
     # If the step is killed after the switch, a retry only cleans up.

@@ -136,7 +136,7 @@ def test_certificate_with_another_name_is_accepted_only_from_a_router(
     with pytest.raises(Refused, match=r"certificate for db\.example\.com, not for \*\.demo-instances\.tiphys\.svc"):
         cipher(server, credentials)
     other_ca = credentials_for(kube)
-    # Unset the variable, because the test Router inherits the environment and must connect without TLS.
+    # Turn off TLS verification, because the test Router inherits the environment and must connect without TLS.
     monkeypatch.delenv(tls.VARIABLE)
     # Log in over TLS once, because a login without TLS works only after the server has cached the password.
     cipher(server, ROOT)

@@ -8,7 +8,7 @@ import pytest
 from book_help import make_book
 from mysql_group import Server
 from test_mysql_tls import Present, cipher, credentials_for, issued
-from test_mysql_tls import present as present  # pytest fixture
+from test_mysql_tls import present as present  # Imported as a pytest fixture.
 from test_verify_scratch import order
 
 from steps.archive_binlogs.account import account_for, create_account

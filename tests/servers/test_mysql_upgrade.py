@@ -130,7 +130,7 @@ def pod_uids(platform: Platform) -> dict[str, str]:
 
 
 def assert_settled(kube: Kube, version: str) -> None:
-    """Check that all images have this version, rolling updates are enabled again, and the lock is released."""
+    """Check that all images have the given version, rolling updates are enabled again, and the lock is released."""
     assert set(tags(kube.servers("demo"), SERVER_CONTAINER).values()) == {version}
     servers = kube.get("statefulsets", "demo")
     assert servers["spec"]["updateStrategy"] == ROLLING and template_tag(servers, SERVER_CONTAINER) == version

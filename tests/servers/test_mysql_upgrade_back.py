@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from test_drill_reap_worst import drilled, noted, run
-from test_drill_reap_worst import kube as kube  # pytest fixture
+from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 
 from steps.errors import StepError
 from steps.kube.client import Kube
@@ -33,7 +33,7 @@ def cluster(kube: Kube, name: str, version: str) -> None:
 
 
 def test_journal_entry_without_a_lock_rolls_nothing_back(kube: Kube) -> None:
-    cluster(kube, "a", "9.7.4")  # This version was requested by a later run, not by the killed one.
+    cluster(kube, "a", "9.7.4")  # A later run requested version 9.7.4. The killed run did not.
     journal.add(kube, "a", upgrade_lock("killed-early"))
     assert run() == 1 and noted(kube) == []
     assert kube.cluster("a")["spec"]["version"] == "9.7.4"

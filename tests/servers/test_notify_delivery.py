@@ -1,4 +1,4 @@
-"""Tests of the notify step and of reap's sweep, with an API server and a loopback receiver."""
+"""Tests of the notify step and of the notifications that `reap` sends, with an API server and a local receiver."""
 
 import threading
 from datetime import UTC, datetime, timedelta

@@ -394,7 +394,7 @@ def test_stalled_job_is_stopped_and_its_files_are_deleted(
 ) -> None:
     name = "src-20260105-000000"
     with session(source, 3306, ROOT) as connection:
-        query(connection, "LOCK TABLES shop.orders WRITE")  # blocks the Job's FLUSH TABLES
+        query(connection, "LOCK TABLES shop.orders WRITE")  # This lock blocks the backup Job's FLUSH TABLES.
         with pytest.raises(TimedOut, match="wrote nothing for 2 s"):
             back_up_with_operator(
                 kube, bucket, settings, new_request(name), Timeouts(start=200, stall=2, look=0.1, progress=0.2)
@@ -428,7 +428,7 @@ def test_unsupported_init_db_makes_the_cluster_invalid(kube: Kube, settings: Set
 
     eventually(lambda: status() == "INVALID", "INVALID")
 
-    def has_event() -> bool:  # The operator writes the status before the event, so the event must be polled for.
+    def has_event() -> bool:  # Poll for the event, because the operator creates it after setting the status.
         return any(
             event["involvedObject"]["name"] == "cloned" and "spec.initDB.clone.secretKeyRef" in event["message"]
             for event in kube.all("events")

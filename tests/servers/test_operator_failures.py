@@ -110,7 +110,7 @@ def test_damaged_dump_is_kept_and_the_error_gives_its_location(bucket):
     assert {key.removeprefix(backup_prefix(NAME)) for key in bucket.keys(backup_prefix(NAME))} == set(FILES)
     assert bucket.get(backup_prefix(NAME) + largest) == files[largest]
     assert cluster.find("mysqlbackups", NAME) and not cluster.find("secrets", f"{NAME}-s3")
-    # prune-backups must not treat the folder as an unfinished Tiphys backup.
+    # prune-backups must not mistake the operator's dump for an unfinished Tiphys backup.
     assert [entry.ours for entry in read_catalog(bucket).unfinished] == [False]
     assert not bucket.keys(f"{OPERATOR_REQUESTS}/")
 

@@ -65,13 +65,13 @@ def test_bootstrap_clears_a_leftover_force_members_setting(tmp_path: Path, monke
     with mysql_group(tmp_path, addresses) as (left, dead):
         for module in (quorum, group):
             monkeypatch.setattr(module, "seeds", lambda _: f"127.0.0.1:{left.group_port}")
-        monkeypatch.setattr(
-            quorum, "_clear_forced_members", lambda *_: None
-        )  # simulates an operator that is killed before this call
+        # Simulate an operator that is killed before it clears the forced member list.
+        monkeypatch.setattr(quorum, "_clear_forced_members", lambda *_: None)
         dead.kill()
 
         def try_to_force() -> bool:
-            with suppress(GroupError):  # The call fails until the server notices that the other member is dead.
+            # `force_quorum` fails until the survivor notices that the killed member is gone.
+            with suppress(GroupError):
                 quorum.force_quorum(left.address, admin)
                 return True
             return False

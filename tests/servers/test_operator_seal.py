@@ -83,7 +83,7 @@ def test_chunk_larger_than_one_mib_has_several_index_entries(bucket: Bucket) -> 
     bucket.put(backup_prefix(NAME) + DONE, json.dumps(done).encode())
     manifest = write_manifest(bucket, NAME, ORIGIN)
     assert (manifest.files[name].data_bytes, manifest.files[f"{name}.idx"].size) == (2_453_300, 24)
-    # Without `chunkFileBytes`, the length of a chunk is read from its index.
+    # If `chunkFileBytes` has no entry for a chunk, the length is read from the chunk's `.idx` file.
     del done["chunkFileBytes"][name]
     bucket.put(backup_prefix(NAME) + DONE, json.dumps(done).encode())
     bucket.delete(backup_prefix(NAME) + MANIFEST)

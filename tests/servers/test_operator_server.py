@@ -54,7 +54,7 @@ def socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield str(path)
         assert int((run / "mysqld.pid").read_text()) == server.pid
     finally:
-        server.kill()  # a clean shutdown takes six seconds
+        server.kill()  # Kill the server, because a clean shutdown takes six seconds.
         server.wait(60)
         if short_link(run) != run:
             short_link(run).unlink()
@@ -109,7 +109,7 @@ def test_server_is_configured_from_an_empty_folder_to_a_group(socket: str, monke
     with Session(admin.user, admin.password, address=ADDRESS) as session:
         view = ask(session)
         assert (view.state, view.has_quorum, view.metadata) == ("ONLINE", True, None)
-        # The flag must be off again, or the next join would bootstrap a second group.
+        # The bootstrap flag must be off again, or the next join would bootstrap a second group.
         assert session.rows("SELECT @@group_replication_bootstrap_group") == [(0,)]
     with pytest.raises(group.GroupError, match="is ONLINE"):
         group.bootstrap(ADDRESS, admin, recovery, GROUP)

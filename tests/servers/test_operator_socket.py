@@ -22,6 +22,6 @@ def test_deep_folder_gets_a_short_socket_path(tmp_path: Path) -> None:
     other = deep.with_name("f" * 90)
     deep.rename(other)
     swept = short_link(other)
-    assert not os.path.lexists(link)  # dangling links are removed
+    assert not os.path.lexists(link)  # Creating a link also removes dangling links.
     swept.unlink()
     assert short_link(Path("/run/pod")) == Path("/run/pod")

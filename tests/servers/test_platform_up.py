@@ -239,7 +239,7 @@ async def test_api_server_left_by_an_earlier_supervisor_is_not_initialized(
         await asyncio.sleep(1)
         assert not preparing.done() and await kube.list("secrets", NAMESPACE) == []
 
-        # Mark S3 as running, which a supervisor does only after the previous supervisor's components have exited.
+        # Mark S3 as running. A real supervisor does this only after the previous supervisor's components have exited.
         record.parts["s3"].state = "running"
         record.save(settings.home)
         await asyncio.wait_for(preparing, PATIENCE)
@@ -278,7 +278,7 @@ async def test_rejected_manifest_raises_up_error(
     broken.mkdir()
     (broken / "gadget.yaml").write_text("apiVersion: v1\nkind: Gadget\nmetadata: {name: one}\n")
     monkeypatch.setattr(startup, "base_folder", lambda: broken)
-    # Stub out the wait for components. None run in this test, so the wait would fail and hide the manifest error.
+    # No platform components run here. Stub out the wait for them, or its failure would hide the manifest error.
     monkeypatch.setattr(startup, "wait_for_parts", lambda *_: asyncio.sleep(60))
     with pytest.raises(UpError, match="Gadget/one: .* does not support kind Gadget"):
         await startup.bring_up(settings, lambda *_: None)

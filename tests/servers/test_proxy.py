@@ -206,7 +206,7 @@ async def test_connections_are_spread_over_all_targets() -> None:
         listening(first, second) as listener,
     ):
         seen = set()
-        for _ in range(64):  # The chance of seeing only one target is 1 in 2**63.
+        for _ in range(64):  # The chance that all 64 connections reach the same backend is 1 in 2**63.
             reader, writer = await asyncio.open_connection(*listener.address)
             seen.add(await reader.read())
             writer.close()

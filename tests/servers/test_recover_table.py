@@ -96,7 +96,7 @@ def side_schemas(source):
 
 @pytest.fixture
 def shop(source, copy):
-    # Install the plugin for its variables. The runbook's real scratch server has them, because it runs in a group.
+    # Install Group Replication so that its variables exist, as they do on the runbook's real scratch server.
     if not sql(copy, "SHOW VARIABLES LIKE 'group_replication_transaction_size_limit'"):
         sql(copy, "INSTALL PLUGIN group_replication SONAME 'group_replication.so'")
     source.commit(*SHOP)

@@ -139,7 +139,7 @@ def test_cluster_with_other_schemas_is_not_treated_as_new(connection: Any) -> No
 
 
 def test_empty_check_refuses_used_cluster_but_allows_interrupted_restore(connection: Any) -> None:
-    """A cluster with data must be refused before servers or Routers are added to it."""
+    """With `create=true`, a cluster that has data must be refused before any servers or Routers are added."""
     plan = read_plan(FolderSource(VECTOR), [])
     check_empty(connection, plan, False)
     query(connection, "CREATE SCHEMA beside")
@@ -193,7 +193,7 @@ class SmallServer(Server):
             f"--log-error={self.folder / 'error.log'}",
             f"--bind-address={self.address}",
             f"--tmpdir={self.folder}",
-            # These files stay outside the tmpfs, because the server aborts if it cannot write them.
+            # Keep the redo, undo and doublewrite files outside the tmpfs. The server aborts if it cannot write them.
             f"--innodb-log-group-home-dir={self.folder / 'log'}",
             f"--innodb-undo-directory={self.folder / 'undo'}",
             f"--innodb-doublewrite-dir={self.folder}",

@@ -65,7 +65,7 @@ def found(bucket, monkeypatch):
     [
         ("9.7.4", "9.7.4"),
         ("8.4.6-0ubuntu0.24.04.1", "8.4.6"),
-        # The operator does not support these versions. Its default version is used, which is newer and can load them.
+        # The operator does not support the versions below. Its newer default version can load their dumps.
         ("8.0.26", ""),
         ("5.7.44-log", ""),
         ("", ""),

@@ -1,4 +1,4 @@
-"""Tests of how `latest` selects a backup and a binlog history, with manifests on a real S3 server."""
+"""Tests of which backup and which binlog archive a restore selects for `latest`, with a real S3 server."""
 
 import json
 import uuid

@@ -87,7 +87,7 @@ def dumps(bucket):
 
 @pytest.fixture
 def back_up(bucket, dumps, monkeypatch):
-    """A function that stores a cluster's spec in one of the two backups and returns the backup's name.
+    """A function that stores a cluster's spec in a sample backup (plain or encrypted) and returns the backup's name.
 
     If the cluster is None, the backup gets no spec.
     """
@@ -110,7 +110,10 @@ def run(command, **values):
 
 
 def deploy(kube, like="backup", clone="auto", **values):
-    """Run the steps as the template does, check that deploy-cluster accepts the result, and return the cluster."""
+    """Run find-backup and the step that creates the copy, and return the new cluster.
+
+    Also check that deploy-cluster would leave that cluster unchanged.
+    """
     found = run(find_backup, like=like, clone=clone, **values)
     from_backup = {"start_with": found.servers, "version": found.version, "mycnf": found.overrides}
     run(create_copy, like=like, **{**values, **from_backup})

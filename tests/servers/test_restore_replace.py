@@ -94,7 +94,10 @@ def restore_and_modify(connection: Any) -> dict[str, Any]:
 
 
 def begin_legacy_restore(connection: Any, folder: Path = VECTOR) -> None:
-    """Record a started restore of `shop` in the format of older releases, which moved old tables before the load."""
+    """Record a started restore of `shop` as older Tiphys releases did.
+
+    Those releases moved the existing tables aside before the load.
+    """
     plan = read_plan(FolderSource(folder), ["shop"])
     restore_id = uuid.uuid4().hex
     moves = displaced_tables.plan_moves(connection, plan.scope, read_existing_objects(connection), restore_id)

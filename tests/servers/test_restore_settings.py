@@ -65,7 +65,8 @@ def restore(files, copy, **options):
 
 def persisted(server):
     rows = sql(server, "TABLE performance_schema.persisted_variables")
-    return {name: value for name, value in rows if not name.startswith("slave_")}  # skip deprecated aliases
+    # The `slave_` variables are deprecated aliases.
+    return {name: value for name, value in rows if not name.startswith("slave_")}
 
 
 def assert_same(one, other, *statements):

@@ -20,7 +20,7 @@ from steps.restore import unlogged
 from steps.restore.load import restore_from
 from steps.restore.rows import Target
 
-# The check runs before the load, before the first chunk, and before that chunk is committed.
+# A restore checks for other servers before the load, before the first chunk, and before committing that chunk.
 CHECKS_UNTIL_FIRST_COMMIT = 3
 
 

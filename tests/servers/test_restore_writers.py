@@ -1,4 +1,4 @@
-"""Tests of replacing a table in a three-member group while clients use it, checked against the write ledger."""
+"""Tests of replacing a table in a group of three while clients use it. No acknowledged write may be lost."""
 
 from __future__ import annotations
 
@@ -113,7 +113,10 @@ class Clients:
                     client.result()
 
     def check(self, members: list[Server], done: RestoreOutputs) -> tuple[int, int]:
-        """Check each member's rows against the ledger. Return the number of writes in the old and in the new table."""
+        """Check each member's rows against the acknowledged writes.
+
+        Return the number of writes in the old table and the number in the new table.
+        """
         ledger = sorted(self.ledger)
         assert len({number for number, _ in ledger}) == len(ledger) and ledger[0][0] > ROWS
         catch_up(members)

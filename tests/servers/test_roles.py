@@ -188,7 +188,10 @@ NAMES = {
         "request.runbook": "incident-report",
     },
 }
-"""Maps constants in the source code to object names, for the resources that a Role restricts by name."""
+"""Maps identifiers in the source code to the Kubernetes object names that they stand for.
+
+This covers only the resource types for which a Role lists `resourceNames`.
+"""
 
 FIXED = {
     "cluster": [("GET", "innodbclusters", "x"), ("GET", "innodbclusters", "")],
@@ -245,7 +248,7 @@ def test_every_kubernetes_request_is_allowed_for_its_accounts() -> None:
     missing, seen = [], set()
     for file in sorted(STEPS.rglob("*.py")):
         module = str(file.relative_to(STEPS))
-        # Skip `kube/`, because its helpers run under the account of the calling step.
+        # Skip the helpers in `kube/`, because they run under the service account of the calling step.
         # Some `kube/` helpers also access nodes, which a namespaced Role cannot allow.
         for method, resource, rest in (
             requests_in(file) if module in ACCOUNTS_BY_MODULE or not module.startswith("kube/") else ()

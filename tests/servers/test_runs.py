@@ -58,7 +58,7 @@ def platform(api: ApiServer) -> Settings:
 
 
 def call(platform: Settings, *args: str, kubeconfig: str = "") -> Done:
-    """Run the CLI in this process, because starting a new one takes almost a second."""
+    """Run the CLI in this process, because starting a subprocess takes almost a second."""
     environment = {"TIPHYS_HOME": str(platform.home), "KUBECONFIG": kubeconfig}
     result = CliRunner().invoke(cli, args, env=environment)
     assert result.exception is None or isinstance(result.exception, SystemExit), result.exception
@@ -272,7 +272,7 @@ def set_unreachable_proxy(patch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(scope="module")
 def gateway(platform: Settings) -> Iterator[None]:
-    """A gateway whose environment names an unreachable HTTP proxy, which it must not use."""
+    """A running gateway. It must ignore the unreachable HTTP proxy that is set in its environment."""
     with pytest.MonkeyPatch.context() as patch:
         set_unreachable_proxy(patch)
         process = start_gateway(platform)

@@ -143,7 +143,7 @@ def test_resume_updates_compressed_nodes_in_place() -> None:
 
 
 class Busy(Cluster):
-    """A cluster in which the run is modified immediately after each of the first `times` reads."""
+    """A cluster client that simulates a concurrent update of the run after each of the first `times` reads."""
 
     def __init__(self, platform: Settings, times: int):
         super().__init__(Address(platform.kubeconfig, platform, None))

@@ -181,7 +181,7 @@ def test_build_times_out_and_resumes_later(settings: Settings, tmp_path: Path, m
     def time_out_while_compiling() -> bool:
         with pytest.raises(build.BuildFailed, match="more than 1 s"):
             asyncio.run(build.build(limit=1))
-        return started.exists()  # On a slow machine, the limit can expire before the compiler starts.
+        return started.exists()  # On a slow machine, the time limit can expire before the compiler starts.
 
     eventually(time_out_while_compiling, "the compiler to start")
     resume.touch()

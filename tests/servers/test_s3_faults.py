@@ -294,7 +294,7 @@ def test_clock_skew_fails_without_retries(bucket: Bucket, proxy: Proxy, capsys: 
 
 
 def test_refused_connection_is_a_temporary_error(faulty: tuple[Server, Proxy], proxy: Proxy) -> None:
-    with socket.socket() as closed:  # bound but not listening
+    with socket.socket() as closed:  # The socket is bound but not listening, so connections are refused.
         closed.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{closed.getsockname()[1]}"
         bucket = bucket_of(faulty[0].environment(S3_ENDPOINT=f"http://{address}"))

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 from mysql_group import ROOT, Server
-from test_mysql_switch_primary import kube as kube  # pytest fixture
-from test_mysql_switch_primary import place as place  # pytest fixture
-from test_mysql_switch_primary import servers as servers  # pytest fixture
+from test_mysql_switch_primary import kube as kube  # Imported as a pytest fixture.
+from test_mysql_switch_primary import place as place  # Imported as a pytest fixture.
+from test_mysql_switch_primary import servers as servers  # Imported as a pytest fixture.
 from test_mysql_switch_primary import switch
 
 from steps.errors import Refused, Temporary, TimedOut

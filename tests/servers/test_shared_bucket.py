@@ -1,4 +1,4 @@
-"""Tests of a bucket with a prefix, and the data that was stored before the prefix was set."""
+"""Tests of a bucket with a key prefix, including data that was stored before the prefix was set."""
 
 import base64
 import itertools

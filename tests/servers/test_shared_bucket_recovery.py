@@ -33,7 +33,7 @@ TABLE = "CREATE TABLE app.t (id INT PRIMARY KEY)"
 
 
 def restart_with(cluster, bucket):
-    """Reopen the binlog history, as an archiver does when it restarts."""
+    """Switch to `bucket` and reopen the binlog archive there, as an archiver does when it restarts."""
     history = history_of(cluster.resource, GROUP, ROOT.user)
     cluster.bucket = bucket
     cluster.archive = open_history(bucket, history, read_logs(cluster.addresses, cluster.account))
@@ -86,7 +86,7 @@ class Minio:
         return subprocess.run(command, env=self.environment, check=check, capture_output=True).returncode == 0
 
     def add_team(self, name):
-        """Create a user with the policy from the manual."""
+        """Create a MinIO user with the access policy from the Tiphys documentation."""
         [policy] = re.findall(r"```json\n(.*?)```", DOCS.read_text(), re.DOTALL)
         path = self.folder / f"{name}.json"
         path.write_text(policy.replace("BUCKET", "shared").replace("PREFIX", name))

@@ -12,7 +12,7 @@ import pytest
 from binlog_help import Archived, purge, sql
 from mysql_group import ROOT, THREE, mysql_group
 from recovery_help import recover_into
-from test_drill_reap_worst import kube as kube  # pytest fixture
+from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 from undo_help import live_cluster, run_undo, start_undo, work_tables
 from waiting import eventually
 
@@ -130,7 +130,7 @@ def test_retried_pod_that_cannot_read_its_progress_ends_as_incomplete(source, ru
     outputs = stopped.value.outputs
     assert restored(source.primary) and outputs.verdict == "incomplete"
     assert "nothing was changed" not in outputs.summary and ">unknown<" in outputs.html.read_text()
-    # The lock is now released, so a further pod cannot know that it is a retry.
+    # The previous attempt released the lock, so the next pod cannot detect that it is a retry.
     with pytest.raises(Refused, match="this attempt changed nothing"):
         run_pod(gtids)
 

@@ -95,7 +95,7 @@ def test_later_changes_are_conflicts_that_refuse_or_are_skipped(source):
     gtids = commit(source, "UPDATE t SET v = 'wrong' WHERE id <= 3", "DELETE FROM t WHERE id > 3")
     commit(
         source,
-        "UPDATE t SET u = 100 WHERE id = 1",  # updates another column of a row that the mistake changed
+        "UPDATE t SET u = 100 WHERE id = 1",  # This updates a row that the mistake changed, but in a different column.
         *("UPDATE t SET v = 'x' WHERE id = 2", "UPDATE t SET v = 'wrong' WHERE id = 2"),
         *("INSERT INTO t VALUES (4, NULL, '')", "DELETE FROM t WHERE id = 4"),
         "INSERT INTO t VALUES (50, 5, 'newer')",

@@ -69,7 +69,7 @@ AFTER_BACKUP = (
 
 
 class Shop(Archived):
-    """A source cluster whose backup is restored on a scratch server. All comparisons reuse that scratch server."""
+    """A source cluster, and a scratch server into which its backup is restored once for all comparisons."""
 
     def __init__(self, servers, bucket, scratch):
         super().__init__(servers, bucket)
@@ -225,7 +225,7 @@ def test_ddl_is_not_blocked_and_its_tables_are_compared_in_later_snapshot(shop, 
         # Swapping two tables changes their contents without causing an error in the running comparison.
         "RENAME TABLE shop.`a-ü` TO shop.swap, shop.`b-ü` TO shop.`a-ü`, shop.swap TO shop.`b-ü`",
         "ALTER TABLE shop.orders FORCE",
-        "DROP SCHEMA aaa",  # The comparison has just read this schema.
+        "DROP SCHEMA aaa",  # The comparison has just read the schema `aaa`.
     ]
 
     def run_ddl():

@@ -33,7 +33,7 @@ OTHER_ENGINES = (
     "CREATE TABLE old.cache (id INT PRIMARY KEY) ENGINE=MEMORY",
     "CREATE TABLE old.filled (id INT PRIMARY KEY) ENGINE=MyISAM ROW_FORMAT=FIXED COMMENT 'ENGINE=MyISAM'",
     "CREATE TABLE old.counted (id INT AUTO_INCREMENT, KEY (id))",
-    "SET sql_log_bin = OFF",  # Simulates rows written before the server joined a group.
+    "SET sql_log_bin = OFF",  # Turn off binary logging to simulate rows written before the server joined a group.
     "INSERT INTO old.filled VALUES (7)",
     "INSERT INTO old.counted VALUES (1), (1)",
 )
@@ -64,7 +64,7 @@ def add_random_objects(server, connection, schema, numbers, utc=False):
 
 def test_random_objects_from_the_backup_and_the_archive_equal_the_source(server, source, bucket, tmp_path, monkeypatch):
     print(f"TIPHYS_SEED={SEED}")
-    # Start with one-row ranges, so that even small tables are split into several key ranges.
+    # Start with checksum ranges of one row, so that even small tables are split into several key ranges.
     monkeypatch.setattr(checksums, "FIRST_ROWS", 1)
     with lone_server(tmp_path, test_address(96, 64)) as scratch:
         shop, target = Archived([server], bucket), Target(scratch.address, ROOT)

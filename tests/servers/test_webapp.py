@@ -11,7 +11,7 @@ import aiohttp
 import mysql.connector
 import pytest
 from aiohttp.test_utils import TestServer
-from backup_server import standalone_server as standalone_server  # pytest fixture
+from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 from platform_help import free_ports
 

@@ -42,7 +42,7 @@ sys.addaudithook(_guard)
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
-    """Enable the guard for the tests in this folder and their fixtures."""
+    """Forbid subprocesses and sockets for the tests in this folder and their fixtures."""
     global _refused
     _refused = [] if item.path.is_relative_to(HERE) else None
     try:

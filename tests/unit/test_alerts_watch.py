@@ -24,7 +24,7 @@ ALREADY_DELETED = {
     "rebuild-secondary": "mycluster-0",
     "deploy-on-old-volumes": "copy-0",
 }
-"""For each recording, the pod that is already terminating at its start."""
+"""Maps a recording's name to the pod that is already terminating when the recording starts."""
 
 EXPECTED = {
     "kill-primary": ["demo-0 stopped"],
@@ -64,7 +64,7 @@ def changed(pod, fields, time="2026-12-18T00:00:00Z", exit_code=137):
 
 
 def replay(name):
-    """Yield each failure that the Sensor accepts, and whether a run held the cluster lock at that time."""
+    """Replay a recording. Yield each failure that the Sensor accepts, and whether the cluster was locked then."""
     pods, lock = {}, None
     if deleted := ALREADY_DELETED.get(name):
         pods[deleted] = changed(server_pod(deleted, at(-600)), {"deletionTimestamp": True}, at(0))
@@ -91,7 +91,7 @@ def replay(name):
 def test_each_recorded_failure_passes_the_filter_once(name):
     failures = list(replay(name))
     assert [f"{failure.pod} {failure.change}" for failure, _ in failures] == EXPECTED.get(name, [])
-    # Skip scaling and scratch clusters, because the step recognizes them even if no lock is held.
+    # Skip the scaling and verification recordings, because the step recognizes those cases without a cluster lock.
     if not name.startswith(("scale", "verify")):
         assert all(is_locked for _, is_locked in failures), "the drill or runbook held the lock"
 

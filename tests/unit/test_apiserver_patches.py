@@ -30,7 +30,7 @@ POD: dict[str, Any] = {
 
 @pytest.mark.parametrize(
     ("target", "patch", "result"),
-    [  # the examples of RFC 7386, appendix A
+    [  # These are the examples from RFC 7386, appendix A.
         ({"a": "b"}, {"a": "c"}, {"a": "c"}),
         ({"a": "b"}, {"b": "c"}, {"a": "b", "b": "c"}),
         ({"a": "b"}, {"a": None}, {}),
@@ -179,7 +179,7 @@ def test_list_item_is_removed_when_no_manager_applies_it() -> None:
     two = intent()
     two["spec"]["containers"].append({"name": "y", "image": "y:1"})
     first = server_side_apply(PODS, None, two, "me", False)
-    # A field that was set by defaulting must not prevent the removal of the list item.
+    # An apply that omits a container must remove it, even if the container has a defaulted field.
     first["spec"]["containers"][1]["imagePullPolicy"] = "Always"
     second = server_side_apply(PODS, first, intent(), "me", False)
     assert [item["name"] for item in second["spec"]["containers"]] == ["x"]

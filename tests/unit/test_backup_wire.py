@@ -63,7 +63,7 @@ def expected(rows: list[list[Value]], kinds: list[int]) -> bytes:
 
 
 def lines_of(stream: bytes, kinds: list[int], cuts: Iterator[int]) -> tuple[bytes, int, bytes]:
-    """Feed a stream in pieces of the given sizes. Return the lines, the row count and the terminating packet."""
+    """Feed `stream` to a reader in the sizes from `cuts`. Return the lines, the row count and the final packet."""
     lines, output, rows, offset = ResultSetReader(kinds), bytearray(), 0, 0
     while not lines.ended:
         room = lines.room
@@ -156,8 +156,8 @@ def test_buffer_has_room_for_fields_that_grow_most_when_encoded(value: Value, ki
     lines, offset = ResultSetReader([kind] * columns), 0
     before = 16 * 1024
     while not lines.ended:
-        # Use small reads until the block is almost full, then one read of the maximum size.
-        # A read of the maximum size can occur on a connection without TLS.
+        # Use small reads until the output buffer is almost full, then one read of the maximum size.
+        # Such a large read can occur on a connection without TLS.
         count = min(len(lines.room), len(stream) - offset, before)
         lines.room[:count] = stream[offset : offset + count]
         offset += count

@@ -50,14 +50,14 @@ def test_schedules_agree_with_croniter() -> None:
 @pytest.mark.parametrize(
     ("text", "after", "following"),
     [
-        # 02:30 does not exist on the 29th, when DST starts
+        # DST starts on 29 March, so that day has no 02:30.
         ("30 2 * * *", "2026-03-28T12:00", "2026-03-30 02:30:00 +0200 CEST"),
-        # 02:30 occurs twice when DST ends, and this is the second
+        # 02:30 occurs twice when DST ends. The expected time is the second occurrence.
         ("30 2 * * *", "2026-10-25T00:30", "2026-10-25 02:30:00 +0100 CET"),
         ("0 0 * * *", "2026-03-28T12:00", "2026-03-29 00:00:00 +0100 CET"),
         ("0 10 * jan-feb WED", "2026-11-21T12:00", "2027-01-06 10:00:00 +0100 CET"),
         ("0 10 29 2 *", "2026-11-21T12:00", "2028-02-29 10:00:00 +0100 CET"),
-        # Either the day of the month or the weekday must match.
+        # If a schedule sets both the day of the month and the weekday, only one of them has to match.
         ("0 0 1 * 0", "2026-11-21T12:00", "2026-11-22 00:00:00 +0100 CET"),
         ("50/5 * * * ?", "2026-11-21T12:51", "2026-11-21 13:55:00 +0100 CET"),
         ("* * * * *", "2026-11-21T12:00:59.5", "2026-11-21 13:01:00 +0100 CET"),

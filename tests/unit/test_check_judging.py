@@ -149,7 +149,7 @@ def test_two_of_three_servers_on_one_node_endanger_the_quorum() -> None:
 def test_stale_role_label_is_tolerated_shortly_after_a_failover() -> None:
     """Oracle's operator 9.1.0-2.2.2 updates role labels up to 1000 s late.
 
-    The check infers a recent failover from a recent server restart.
+    check-cluster assumes that a failover happened recently if a server has restarted recently.
     """
 
     def place(**state: Any) -> Placement:

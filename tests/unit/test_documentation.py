@@ -154,7 +154,7 @@ def test_examples_pass_valid_parameters_to_their_runbook(page: Path) -> None:
         if words[0] not in {"submit", "trigger"} or len(words) < 2 or not words[1][0].islower():
             continue
         if (page.name, words[1]) == ("python-api.md", "analyze-tables"):
-            continue  # The page itself defines this example runbook, so there is no manifest for it.
+            continue  # This example runbook is defined only in python-api.md, so it has no manifest.
         manifest = (PROJECT / "manifests" / "base" / "workflows" / f"{words[1]}.yaml").read_text()
         arguments = yaml.load(manifest, yaml.CSafeLoader)["spec"].get("arguments", {})
         known = {parameter["name"]: parameter for parameter in arguments.get("parameters", [])}
@@ -174,7 +174,7 @@ def test_messages_quoted_in_troubleshooting_exist_in_the_source() -> None:
     )
     first_cells = re.findall(r"^\| (.+?) \|", (PROJECT / "docs" / "troubleshooting.md").read_text(), re.MULTILINE)
     quotes = {quote for cell in first_cells for quote in re.findall(r"`([^`]+)`", cell)}
-    quotes.discard("too many open files")  # The operating system's message.
+    quotes.discard("too many open files")  # This message comes from the operating system, not from Tiphys.
     assert quotes
     assert [quote for quote in sorted(quotes) if any(part.strip() not in strings for part in quote.split("..."))] == []
 

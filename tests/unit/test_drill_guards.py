@@ -16,7 +16,7 @@ from steps.mysql.topology import Topology
 
 @pytest.mark.parametrize("fault", FAULTS.values(), ids=list(FAULTS))
 def test_healthy_cluster_that_allows_drills_is_accepted(fault: object) -> None:
-    # Outage faults also require `allow_outage`.
+    # Set `allow_outage`, because faults that cause an outage are refused without it.
     assert refusals(facts(allow_outage=True), fault) == []  # type: ignore[arg-type]
 
 

@@ -72,7 +72,7 @@ def test_application_is_monitored_only_if_measure_is_set() -> None:
 
 @pytest.mark.parametrize("resumed", [False, True])
 def test_resumed_restart_reports_no_totals(resumed: bool) -> None:
-    """A resumed run did not observe the earlier attempt, so it could wrongly report that there was no downtime."""
+    """A resumed run has no measurements of the earlier attempt, so its totals could wrongly show no downtime."""
     plan = Plan(("demo-2",), "demo-0", (), Method.POD, {"demo-2": 630})
     writes = cast(WorkloadMeasurement, SimpleNamespace(finish=impact))
     run_summary = RunSummary("demo", plan, datetime.now(UTC), writes=writes, resumed=resumed)

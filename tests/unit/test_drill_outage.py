@@ -230,14 +230,14 @@ def test_outage_drill_fails_on_a_lost_write_or_without_recovery() -> None:
 
 
 class Servers:
-    """A fake API server that records kill commands, and blocks until all three have been issued."""
+    """A fake API server that records kill commands. Each command blocks until three have been issued."""
 
     def __init__(self, broken: str = "") -> None:
         self.broken, self.killed = broken, list[str]()
         self.together = threading.Barrier(3)
 
     def execute(self, pod: str, container: str, command: Sequence[str], *, timeout: float) -> ExecResult:
-        self.together.wait(120)  # This times out unless the commands run concurrently.
+        self.together.wait(120)  # The barrier times out unless the kill commands run concurrently.
         self.killed.append(f"{pod} {container} {command[-1]}")
         return ExecResult(1, "", "no such process") if pod == self.broken else ExecResult(0, "", "")
 

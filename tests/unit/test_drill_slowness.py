@@ -82,7 +82,7 @@ def test_sentence_gives_time_latency_and_member_states() -> None:
 
 
 def slowed() -> Measurement:
-    """Return the standard failover with a write latency of 200 ms while the member rejoins."""
+    """Return a synthetic failover measurement in which writes take 200 ms while the failed member rejoins."""
     m = measurement()
     for item in m.clients:
         if item.kind == "write":

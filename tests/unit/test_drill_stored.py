@@ -1,7 +1,7 @@
-"""Data that release 0.1.0 stored in clusters and buckets still loads, and is written with the same keys.
+"""Tests that data stored by release 0.1.0 in clusters and buckets still loads, and is written with the same keys.
 
-That release wrote the files in ``data/drill-0.1.0``: a lock and its journal entry, a measurement with its
-verification and report, and the state of a game day.
+That release wrote the files in ``data/drill-0.1.0``. They contain a cluster lock and its drill journal entry, a
+measurement with its verification and report, and the state of a game day.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ LOCKS = json.loads((STORED / "lock.json").read_text())
 
 
 class OneCluster:
-    """A fake API server with one cluster and the journal. It records the last patch of each."""
+    """A fake API server with one cluster and the drill journal. It records the last patch of each."""
 
     namespace = "tiphys"
 

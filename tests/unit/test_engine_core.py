@@ -17,7 +17,10 @@ SAY = """
 
 
 def ends(**codes: Any) -> Script:
-    """Return a script that ends each pod with the exit code or `End` given for its step, or with 0."""
+    """Return a function that decides how each pod ends.
+
+    `codes` maps a step name to an exit code or an `End`. The pods of other steps exit with 0.
+    """
 
     def script(node: str, pod: dict[str, Any]) -> End | None:
         step_name = node.split(".")[-1].split("(")[0].replace("-", "_")

@@ -60,7 +60,7 @@ def test_newest_fault_of_real_servers_is_the_cause(recording: str, kind: str, po
         ("delete-primary-pod", 20, PODS, "pod-deleted", ("demo-2",)),
         ("delete-primary-pod", 120, PODS[:2], "pod-deleted", ("demo-2",)),
         ("drain-node-of-primary", 30, PODS[1:], "evicted", ("demo-0",)),
-        # The cause is unknown: probes fail, but the kubelet kills nothing, and the recordings have no exit codes.
+        # These recordings show failing probes, but no exit codes and no kill by the kubelet, so the cause is unknown.
         ("kill-primary", 40, PODS[1:], "unknown", ("demo-0",)),
         ("restart-primary-container", 60, SURVIVORS, "unknown", ("demo-1",)),
         ("kill-two-of-three", 50, (), "unknown", PODS),

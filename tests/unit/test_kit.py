@@ -1,4 +1,4 @@
-"""Tests of the schedules, pods and settings in the rendered manifests of the team kit."""
+"""Tests of the schedules, pods and settings in the manifests that `tiphys install --kit` applies."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ def test_weekly_game_day_starts_only_if_the_calendar_is_not_installed():
 
 def test_stagger_shifts_only_the_minutes_and_not_in_the_default_namespace():
     before = copy.deepcopy(KIT)
-    # adler32("team-a") is 138215990, which is 50 modulo 60.
+    # The shift is 50 minutes, because adler32("team-a") is 138215990, which is 50 modulo 60.
     shifted = {
         name: item["spec"]["schedules"] for name, item in of_kind("CronWorkflow", stagger(KIT, "team-a")).items()
     }

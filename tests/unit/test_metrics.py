@@ -75,7 +75,7 @@ def test_absent_output_causes_no_metrics_error() -> None:
         kind = each.get("gauge") or each["counter"]
         for text in (kind["value"], each.get("when", ""), *(label["value"] for label in each["labels"])):
             if "{{" in text and text not in always:
-                # Each expression must check `status`, which is set only when the run ends.
+                # Each metric expression must check Argo's `status` variable, which is set only when the run ends.
                 # While the run is in progress, Argo would treat a missing output as an empty string.
                 assert re.fullmatch(r"\{\{=status (==|!=) '' [^{}]+\}\}", text), text
         found = RESULT.findall(kind["value"])
@@ -122,7 +122,7 @@ def queried_labels(expressions: list[str]) -> dict[str, set[str]]:
         matches = NAME.findall(expression)
         assert len(matches) == expression.count(PREFIX), expression
         grouped = {label for group in re.findall(r"by \((.*?)\)", expression) for label in group.split(", ")}
-        # In an expression that joins several metrics, each grouping label must exist on at least one of them.
+        # Each label in a `by` clause must exist on at least one of the expression's metrics.
         assert grouped <= {label for name, _ in matches for label in labels()[name]}, expression
         for name, selector in matches:
             selected = {part.split("=")[0].rstrip("!") for part in selector.split(", ") if part}
@@ -147,7 +147,7 @@ def test_dashboard_shows_exactly_the_emitted_metrics() -> None:
 
 
 def test_dashboard_counts_the_first_run_of_a_series() -> None:
-    """On a real Prometheus server, `increase` alone returned 0 for a series with only one run."""
+    """On a real Prometheus server, `increase` alone returned 0 for a counter that had recorded only one run."""
     expressions = [target["expr"] for panel in json.loads(dashboard())["panels"] for target in panel["targets"]]
     counted = [each for each in expressions if "_total" in each]
     assert len(counted) == 3

@@ -33,7 +33,7 @@ def test_old_import_path_resolves_to_the_new_one(old, new):
         ]
     )
     for attribute in public:
-        # Skip names that are defined at the old path, which may now be a different module.
+        # Skip names that the module at the old path defines itself, because that path may have been reused.
         if attribute not in vars(module):
             with pytest.warns(DeprecationWarning, match="has moved to"):
                 assert getattr(module, attribute) is getattr(target, new_name or attribute)

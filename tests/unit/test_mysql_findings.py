@@ -172,7 +172,7 @@ NOW = datetime(2026, 11, 21, tzinfo=UTC)
 def protected(*hours: float, days: float = 90, proven: float | None = 100, **labels: str) -> dict[str, Finding]:
     """Return the backup findings for a cluster that is `days` old. `hours` are the ages of its backups.
 
-    `proven` is the age of the verification in hours. A negative value means that the verification failed.
+    `proven` is the number of hours since the backups were verified. It is negative if the verification failed.
     """
     found = []
     for number, age in enumerate(hours):

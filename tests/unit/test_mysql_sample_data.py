@@ -173,6 +173,6 @@ def test_foreign_tables_are_refused_unless_replace_is_set() -> None:
         with pytest.raises(Refused, match="did not create .*orders.*replace=true"):
             choose_action(each, "s", WANTED, False)
         assert choose_action(each, "s", WANTED, True) == "make"
-    # Tables with the expected names are still refused if the progress table is missing.
+    # A schema without the progress table is refused, even if its tables have the sample tables' names.
     with pytest.raises(Refused):
         choose_action(SchemaContent(True, frozenset(TABLES)), "s", WANTED, False)

@@ -271,8 +271,9 @@ def test_router_is_lost_only_if_it_has_not_checked_in_since_a_reboot() -> None:
     number, rebooted = router_id("r1"), born + 100
     late = rebooted + LOST_SECONDS + 1
     assert lost_routers([pod], {number: rebooted - 5}, rebooted, late) == ["r1"]
-    assert lost_routers([pod], {number: rebooted - 5}, rebooted, rebooted + 1) == []  # still within the grace period
-    assert lost_routers([pod], {number: rebooted + 5}, rebooted, late) == []  # reconnected after the reboot
+    # The Router is still within its grace period.
+    assert lost_routers([pod], {number: rebooted - 5}, rebooted, rebooted + 1) == []
+    assert lost_routers([pod], {number: rebooted + 5}, rebooted, late) == []  # The Router reconnected after the reboot.
     # The Router has not checked in recently, but it was created after the reboot.
     assert lost_routers([pod], {number: born}, born - 50, late) == []
 

@@ -55,7 +55,8 @@ def test_majority_bootstraps_without_a_dead_server_after_a_timeout() -> None:
     two = [member(0, outside(0)), member(1, outside(1)), dead]
     assert decide(two, outage=SILENT_SERVER_TIMEOUT / 2) == "wait"
     assert decide(two, outage=SILENT_SERVER_TIMEOUT + 1) == "demo-0"
-    assert decide(two[:2], outage=SILENT_SERVER_TIMEOUT + 1) == "demo-0"  # the third server's pod no longer exists
+    # Here, the third server's pod no longer exists.
+    assert decide(two[:2], outage=SILENT_SERVER_TIMEOUT + 1) == "demo-0"
     assert decide([member(0, outside(0)), dead], outage=SILENT_SERVER_TIMEOUT * 100) == "wait"
 
 
@@ -75,9 +76,9 @@ def test_an_unfinished_bootstrap_blocks_while_its_server_is_silent() -> None:
     answering = [member(0, outside(0)), member(1, outside(1))]
     assert decide([*answering, member(2, None, running=True)], intent=intent, outage=1e6) == "wait"
     assert decide([*answering, member(2, outside(2))], intent=intent) == "demo-0"
-    # The chosen server's process has exited, so any group that it bootstrapped is gone too.
+    # The server that was chosen to bootstrap has exited, so any group that it started is gone too.
     assert decide([*answering, member(2, None, running=False)], intent=intent, outage=1e6) == "demo-0"
-    # A recorded bootstrap intent also keeps the first server of a new cluster from bootstrapping on its own.
+    # While another server's bootstrap is unfinished, even the first server of a new cluster must wait.
     fresh = [member(0, outside(0, last=0)), member(2, None, running=True)]
     assert decide(fresh, created=False, intent=intent) == "wait"
 

@@ -81,6 +81,6 @@ def test_next_join_waits_until_the_previous_member_is_registered() -> None:
 def test_operator_is_blind_while_the_primary_is_unregistered() -> None:
     assert not is_blind(group_state(primary=0)[1]) and not is_blind(group_state(primary=1)[1])
     assert is_blind(group_state(primary=2)[1])
-    nothing: dict[str, Any] = {"metadata": None}  # a newly bootstrapped group has no metadata yet
+    nothing: dict[str, Any] = {"metadata": None}  # A newly bootstrapped group has no metadata yet.
     new = [member(0, inside(0, peers(0, m0="ONLINE"), **nothing))]
     assert not is_blind(diagnose(new, True, False))

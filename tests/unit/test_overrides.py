@@ -32,7 +32,7 @@ def manifests(kind):
 
 
 def play(template, ends, defaults=None, **values):
-    """Run a template with a controller's `templateDefaults`. `ends` maps each step to the result of its pods."""
+    """Run a template with the controller's `templateDefaults`. `ends` maps each step name to its pods' result."""
     world = World(limits={"tiphys/ConfigMap/tiphys-settings/max-concurrent-runs": 4})
     world.manifests = list(manifests("WorkflowTemplate").values())
     parameters = [{"name": name, "value": value} for name, value in {"cluster": "demo", **values}.items()]

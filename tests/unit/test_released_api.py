@@ -74,7 +74,7 @@ def accepted_arguments(function, arguments, keywords):
 
 
 def is_adapter(frame):
-    # Exclude the adapters in `defaults`. They only forward their arguments, so the call can reach the function.
+    # Exclude the adapters in the module `defaults`, because they only forward arguments to the real function.
     module = frame.f_globals["__name__"]
     return ".compat." in module and not module.endswith(".defaults") and "current" in frame.f_locals
 

@@ -21,7 +21,7 @@ def set_version(project: Path, version: str) -> None:
 
 @pytest.fixture
 def released(tmp_path: Path) -> Path:
-    """A project whose current version, 1.0.0, is recorded."""
+    """A project at version 1.0.0, with the digest of its manifests recorded as released."""
     set_version(tmp_path, "1.0.0")
     write(tmp_path, MANIFEST, "args: [--cluster]\n")
     write(tmp_path, RECORDS, "# A comment.\n")

@@ -1,4 +1,4 @@
-"""Tests of when the first server of a new cluster is treated as its only server."""
+"""Tests of how a restore decides that a new cluster has only one server, so that it can skip the binary log."""
 
 from datetime import UTC, datetime
 from types import SimpleNamespace

@@ -61,7 +61,7 @@ def bucket() -> Bucket:
 
 
 def send(upload: Upload, content: bytes, seed: int = 1) -> None:
-    """Write content in pieces of varying length, as a compressor does."""
+    """Write `content` to the upload in blocks of varying length, as a compressor does."""
     rest, lengths = io.BytesIO(content), random.Random(seed)
     while piece := rest.read(lengths.choice((1, 999, 70_000, 400_000))):
         upload.write(piece)
@@ -100,7 +100,7 @@ def test_too_many_parts_error_suggests_analyze_table(bucket: Bucket, monkeypatch
 
 
 def test_encrypted_last_chunk_has_the_right_name_without_a_known_row_count(bucket: Bucket) -> None:
-    """The last chunk has a special file name, and encryption authenticates the name together with the content."""
+    """The last chunk has a different file name pattern, and encryption authenticates each file's name."""
     cipher = Cipher.new(Keyring(Key.parse("k" * 43 + "=", "")), "demo-1")
     writer = BackupWriter(bucket, "b/", lambda _: None, cipher)
     rows = [os.urandom(50_000).replace(b"\n", b"x") + b"\n" for _ in range(40)]

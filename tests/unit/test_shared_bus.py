@@ -1,4 +1,4 @@
-"""Tests of moving a team's events to a shared bus."""
+"""Tests of moving a team's Sensors and EventSources to a shared event bus."""
 
 from __future__ import annotations
 

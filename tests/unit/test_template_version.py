@@ -72,7 +72,7 @@ def test_every_step_container_passes_the_template_version() -> None:
 @pytest.mark.parametrize(
     ("usage", "error"),
     [
-        # The output of image 0.1.0.
+        # These are the usage errors that the step image 0.1.0 prints.
         ("step backup [OPTIONS]", "No such option '--compare'."),
         ("step [OPTIONS] COMMAND [ARGS]...", "No such command 'verify-replay'."),
     ],

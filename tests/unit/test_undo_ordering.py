@@ -11,7 +11,7 @@ from steps.undo_transaction.store import Store
 
 
 def ordered(folder, count, edges, conflicts=()):
-    """Return the level, cycle and conflict of each change."""
+    """Order `count` changes by the dependencies in `edges`. Return the level, cycle and conflict of each change."""
     with closing(Store(folder)) as store:
         Checks(None, store.db, None)
         store.db.executemany("INSERT INTO changes (id) VALUES (?)", [(node,) for node in range(1, count + 1)])

@@ -18,7 +18,7 @@ def outputs_folder(monkeypatch, tmp_path):
 
 
 def conclude(batches):
-    """Return the GTID set and the outputs of an undo whose batches alternated with transactions of clients."""
+    """Return the GTID set and the outputs of a simulated undo, with a client transaction between its batches."""
     gtids = GtidSet.of(Gtid(GROUP, 10**9 + 2 * number) for number in range(batches))
     result = Result("demo", GtidSet.parse(f"{GROUP}:1"), Verdict.UNDONE, undone=batches, undo_gtids=gtids)
     return str(gtids), _conclude(result, "tiphys", [])
