@@ -31,7 +31,7 @@ spec:
           - server
         value: pod
       - name: since
-        description: Skip members that were restarted at or after this time. To resume a failed run, use its since output. If empty, all members are restarted.
+        description: Skip members that were restarted at or after this time. To resume a failed run, pass the since output of that run. If empty, all members are restarted.
         value: ''
       - name: member-timeout-seconds
         description: Timeout in seconds for one member to shut down, start and catch up. 0 means the pod's grace period plus 600 s.

@@ -23,7 +23,7 @@ spec:
       - name: cluster
         description: Name of the InnoDBCluster.
       - name: to
-        description: Pod of the new primary. If empty, it is chosen from the members that are ONLINE, caught up and on a healthy node, by highest group_replication_member_weight and then by least lag.
+        description: Pod of the new primary. If empty, the step chooses a member that is ONLINE, caught up and on a healthy node. The highest group_replication_member_weight wins, and the lowest lag breaks a tie.
         value: ''
       - name: measure
         description: Run test clients that write through the Router during the switch, to measure write downtime and detect lost writes. Their rows in the table tiphys.ledger are deleted afterwards.

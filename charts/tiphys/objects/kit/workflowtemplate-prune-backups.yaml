@@ -45,7 +45,7 @@ spec:
         description: Keep at most this many backups, even if the keep rules select more. 0 means no limit. If empty, the value comes from the cluster's annotation, or is 0 if the annotation does not set it.
         value: ''
       - name: dry-run
-        description: Only show what would be removed, and which rule keeps the others.
+        description: Only show what would be removed, and which rule keeps each remaining backup.
         enum:
           - "true"
           - "false"
