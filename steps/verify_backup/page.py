@@ -56,6 +56,7 @@ def context(result: Result) -> dict[str, Any]:
         "result": result,
         "order": order,
         "rows": rows(result),
+        "is_physical": order.method == PHYSICAL,
         "answers": [
             (answer, format_expectation(answer.written or answer.expect))
             for answer in (checks.answers if checks else ())
@@ -141,9 +142,14 @@ def rows(result: Result) -> list[PhaseBar]:
         "loaded": "the regular restore step, until the last privilege was granted",
         "checked": "checks of the usable data, which do not count toward the time to restore",
     }
-    span = max(sum(phase.seconds for phase in result.phases), 1e-6)
+    phases = result.phases
+    if result.order.method == PHYSICAL:
+        # The scratch cluster starts during the restore, so its start is not a separate phase.
+        phases = tuple(phase for phase in phases if phase.key != "ready")
+        notes["loaded"] = "from the request for a scratch cluster until it had cloned the backup and was ONLINE"
+    span = max(sum(phase.seconds for phase in phases), 1e-6)
     bars, start = [], 0.0
-    for phase in result.phases:
+    for phase in phases:
         end = start + phase.seconds
         offset, width = start / span * 100, phase.seconds / span * 100
         bars.append(

@@ -94,7 +94,7 @@ def check_clone(order: VerificationRequest, target: Target) -> DataResult:
         note = f"The crash ended the checks after {len(tables)} of {len(plans)} tables, and no queries were run."
         return DataResult(started, now(), tables, notes=(NOTE, note))
     answers = run_queries(target, order.questions, moment_of(order), order.query_seconds)
-    return DataResult(started, now(), tables, (), tuple(answers), (NOTE,))
+    return DataResult(started, now(), tables, (), tuple(answers), () if order.compare == "source" else (NOTE,))
 
 
 def _name(table: TablePlan) -> str:

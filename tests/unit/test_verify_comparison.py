@@ -67,6 +67,13 @@ def test_every_report_says_whether_the_comparison_ran(order, replay, verdict, st
     assert cases(result)["the recovered copy equals the source"] == [(tag, document["detail"]) for tag in tags]
 
 
+@pytest.mark.parametrize(("method", "is_dump"), [("tiphys", True), ("physical", False)])
+def test_report_mentions_chunks_and_a_separate_cluster_start_only_for_a_dump(method, is_dump):
+    html = page.render(judged(dataclasses.replace(ORDER, method=method)))
+    for text in ("every chunk was read back", "Matching chunks", "Cluster ready", "the last privilege"):
+        assert (text in html) == is_dump, text
+
+
 def test_reports_list_and_escape_all_differences():
     differences = tuple(Difference("table", f"`s`.`<b>{number}`", "is missing in the copy") for number in range(300))
     result = judged(COMPARING, replay=replayed(differences=differences))
