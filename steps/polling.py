@@ -105,5 +105,5 @@ def poll(seconds: float, interval: float) -> Poll:
 
 
 def poll_until(deadline: float, interval: float) -> Poll:
-    """Like `poll`, but with an absolute deadline that several waits can share. The deadline is based on `now`."""
+    """Like `poll`, but with an absolute deadline that several waits can share. Compute it as `now() + seconds`."""
     return Poll(deadline, interval)

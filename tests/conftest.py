@@ -49,7 +49,7 @@ MARK = "TIPHYS_TESTS"
 
 def pytest_configure(config: pytest.Config) -> None:
     # A shell starts background jobs with SIGINT and SIGQUIT ignored, and nohup ignores SIGHUP.
-    # Install handlers for these signals, because child processes inherit an ignored signal but not a handler.
+    # Child processes would inherit SIG_IGN, so replace it with a handler, which exec resets to the default action.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     for number in (signal.SIGQUIT, signal.SIGHUP):

@@ -65,7 +65,7 @@ def build() -> WorkflowTemplate:
         with Steps(name="game-day"):
             call(game_day_preflight, preflight)
             Step(name="approval", template=approval.name, when=f"{preflight_outputs}.needs-approval}}}} == true")
-            # If an approval was needed, it has been given by this point, so pass `needs-approval` as `approved`.
+            # A run that needs approval gets here only once it is approved, so `approved` equals `needs-approval`.
             approved = Parameter(name=APPROVED, value=f"{preflight_outputs}.needs-approval}}}}")
             Step(name="drills", template=drills.name, arguments=[approved], when=f"{preflight_outputs}.go}}}} == true")
     return template

@@ -101,7 +101,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
         raise Temporary(taken) from error
     try:
         # A dump from another namespace may have reserved the same backup name with a different placeholder file.
-        # In that case both reservations succeed, so check that the folder contains no other file.
+        # Two such reservations would both succeed, so check that this backup's placeholder is alone in the folder.
         if len(bucket.keys(prefix)) > 1:
             raise Temporary(taken)
         writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps({NAMESPACE_FIELD: options.namespace}))

@@ -67,8 +67,8 @@ class BackupOutputs:
     "--method",
     type=click.Choice(["tiphys", "operator", PHYSICAL]),
     default="tiphys",
-    help="Backup method. With tiphys, this step writes the dump. With operator, Oracle's operator writes it "
-    "from a MySQLBackup, and this step reads it back to verify it. With physical, this step stores an encrypted "
+    help="Backup method. With `tiphys`, this step writes a dump. With `operator`, Oracle's operator writes the dump "
+    "for a MySQLBackup, and this step reads it back to verify it. With `physical`, this step stores an encrypted "
     "copy of the InnoDB files. That copy restores much faster, but only in full and only into the same MySQL series.",
 )
 @option(

@@ -31,7 +31,7 @@ _backup = option(
     "--backup",
     required=True,
     type=PLACE,
-    help="Name of the backup, or a local copy of its folder that starts with ./ or /.",
+    help="Name of the backup, or the path to a local copy of its folder. A path must start with ./ or /.",
 )
 
 
@@ -87,7 +87,8 @@ def serve_backup(backup: str, host: str, port: int) -> None:
             for _ in poll(math.inf, interval=0.5):
                 if change := donor.sent - bar.done:
                     bar.advance(change)
-                # Let the server disconnect first, so that it gets the result. It resumes after a temporary S3 failure.
+                # Keep serving until the recipient disconnects, so that it receives the result of the clone.
+                # Also keep serving after a temporary S3 failure, because the recipient reconnects and resumes.
                 if not donor.links and not isinstance(donor.failure, Temporary):
                     donor.check()
                     if donor.completed:

@@ -138,7 +138,7 @@ def timeline(
         attempts, quorum_proof.at if quorum_proof else injected, target, elected_primary.id if elected_primary else ""
     )
     # Use the earliest evidence of the election, which may come from the clients rather than the samples.
-    # After quorum loss, a new connection does not prove an election. The Router may still use the old primary.
+    # After quorum loss, ignore new client connections, because the Router may still route them to the old primary.
     proven = [time for time in (elected_at, None if target.outage else routed_at, first_write) if time is not None]
     elected_at = min(proven) if elected_at is not None else None
     if target.outage and routed_at is not None and (elected_at is None or routed_at < elected_at):

@@ -229,7 +229,10 @@ def _failures(
 
 
 def _cause(drill: Drill) -> str:
-    """Return the leading reason in a drill's report, or an empty string if the drill's summary already contains it."""
+    """Return the first reason that a drill's report gives for its verdict, to be appended to the drill's summary.
+
+    Return an empty string if there is no reason, or if the summary already includes it.
+    """
     reason = next(iter((drill.report or {}).get("reasons") or []), "")
     return f" {reason}" if reason and reason not in drill.sentence else ""
 

@@ -56,7 +56,7 @@ BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
     "tables": data.judge_tables,
     "restores": data.judge_restores,
 }
-"""Checks that need only `Facts`, keyed by subject."""
+"""The basic health checks, keyed by the subject that each one examines. Unlike `DEEP`, they need no `Inspection`."""
 
 
 def _configuration(inspection: Inspection) -> list[Finding]:

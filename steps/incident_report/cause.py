@@ -76,10 +76,13 @@ class _History:
                     self._online.append((name_of(pod), at))
 
     def has_ended(self, sign: Sign, by: datetime | None = None) -> bool:
-        """Return whether the server affected by the failure `sign` had rejoined the group by the time `by`.
+        """Return whether a failure was over, which means that the affected server had rejoined the group.
 
-        If `by` is None, return whether the server has rejoined at all. If the failure affected the whole group, it is
-        enough that any one server has rejoined.
+        A failure of the whole group is over as soon as any server has rejoined.
+
+        Args:
+            sign: The evidence of the failure.
+            by: The latest time at which a rejoin counts, or None for no limit.
         """
         if sign.kind is Kind.PRIMARY_SWITCHED:
             return by is None or not within(by, sign.at, 0, 1)

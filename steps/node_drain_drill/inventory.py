@@ -202,7 +202,10 @@ def _missing_permissions(kube: Kube) -> list[str]:
 def _choose_member(
     topology: Topology, primary: Member, nodes_by_pod: Mapping[str, str], options: DrainOptions
 ) -> Member:
-    """Return the member to monitor. With `target=node`, this is the primary if it runs on that node."""
+    """Return the group member whose node the drill will drain.
+
+    With `target=node`, choose among the members on the requested node, and prefer the primary.
+    """
     if options.target == "primary":
         return primary
     secondaries = sorted(topology.secondaries, key=lambda member: member.pod)

@@ -196,7 +196,7 @@ class _Session(source_server._Session):
         except Exception as error:
             if not isinstance(error, OSError | CloneError):
                 self.server.failure = error
-            # Send permanent errors to the recipient. If the connection just closed, the recipient would retry.
+            # Report a permanent error to the recipient, because merely closing the connection would make it retry.
             cause = error if isinstance(error, CloneError) else self.server.failure
             if self._playback:
                 self._playback.cancel()

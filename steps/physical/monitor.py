@@ -61,7 +61,7 @@ def check_donor(connection: Any, what: str) -> None:
     lost = [
         f"{schema}.{table} ({engine})"
         for schema, table, engine in query(connection, _OTHER_ENGINES)
-        # Refuse ARCHIVE tables even if they are empty: they are restored without a file, which breaks the next clone.
+        # Refuse even an empty ARCHIVE table. It would be restored without its data file, which breaks the next clone.
         if engine == "ARCHIVE" or query(connection, f"SELECT 1 FROM {quoted(schema)}.{quoted(table)} LIMIT 1")
     ]
     if lost:
@@ -99,7 +99,7 @@ class Monitor:
             )
         refused_clones, lsn, blocked = self._read()
         if stages and refused_clones > self._refused_clones:
-            # This error is not retried, because a new backup could occupy the donor before the other server clones it.
+            # Fail permanently, because a retry could occupy the donor again before the waiting server has cloned it.
             raise StepError(
                 f"The backup was aborted because another server needs to clone {what}, which can serve only one "
                 "clone at a time. Run the backup again when all members are ONLINE."

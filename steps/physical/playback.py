@@ -123,7 +123,7 @@ class Playback:
         return self._backup.manifest.files[item.name].data_bytes or 0
 
     def _data(self) -> Iterator[bytes]:
-        """Take objects from the current stage's queue until it is empty, and yield the frames the recipient lacks."""
+        """Read the queued S3 objects of the current clone stage, and yield the frames that the recipient lacks."""
         pending, finished = self._pending, self._finished_chunks
         while True:
             try:
@@ -143,7 +143,7 @@ class Playback:
             self.sent += size
 
     def _send(self, link: Link, stage: int, frames: Iterable[bytes]) -> None:
-        """Send frames, which another thread reads ahead. Send keep-alives while that thread waits for S3."""
+        """Send frames to the recipient. A background thread prefetches them, and keep-alives are sent if S3 is slow."""
         ready: queue.Queue[bytes | Exception | None] = queue.Queue(PREFETCH_FRAMES)
         ended = threading.Event()
 

@@ -177,8 +177,8 @@ class Locator(NamedTuple):
     def finished_chunks(self) -> int:
         """Return a bit mask in which bit n is set if the recipient has all of chunk n.
 
-        After the FILE_COPY stage, the recipient's progress is unreliable and the mask is always 0. In those stages a
-        chunk can cover several tables, and dropping one table can mark the whole chunk as finished.
+        The mask is always 0 in the stages after FILE_COPY, because the reported progress is unreliable there. A chunk
+        can then cover several tables, and dropping one table can mark the whole chunk as finished.
         """
         if self.stage != Stage.FILE_COPY or not self.progress:
             return 0
@@ -227,7 +227,7 @@ class Link:
             position += count
 
     def receive(self) -> bytes:
-        """Return the next payload. Raise CloneError if it is an error."""
+        """Return the payload of the next packet. Raise CloneError for an error packet."""
         self.fill(memoryview(header := bytearray(4)))
         self.fill(memoryview(payload := bytearray(int.from_bytes(header[:3], "little"))))
         return checked(bytes(payload))
@@ -253,7 +253,7 @@ class Link:
 
 
 def checked(payload: bytes) -> bytes:
-    """Return a payload, or raise CloneError if it is an error of the classic protocol or the clone protocol."""
+    """Return the payload unchanged. Raise CloneError for an error packet of the classic or the clone protocol."""
     if not payload:
         raise ConnectionResetError("the peer sent an empty packet")
     if payload[0] == 0xFF:

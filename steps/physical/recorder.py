@@ -153,7 +153,7 @@ class Recorder:
                 link.call(Request.ATTACH, _OPENING + self._locator)
             except (CloneError, StepError, OSError):
                 # Continue without this connection, which has no data assigned to it yet.
-                # The attach fails if the clone has ended or the donor accepts no more connections.
+                # The ATTACH request fails if the clone has ended or the donor accepts no more connections.
                 return
             try:
                 self._receive(link, is_main=False)
@@ -240,7 +240,7 @@ class Recorder:
                 for helper in self._helpers:
                     helper.start()
             return
-        # Open a new session each time, because an idle session would exceed `wait_timeout` during a long stage.
+        # Open a new session for each acknowledgement. An idle one would exceed `wait_timeout` during a long stage.
         with self._dial() as connection:
             link, body = self._switch(connection), state._replace(flags=protocol.ACKNOWLEDGE).encode()[3:]
             link.call(Request.ACK, bytes(4) + self._locator + struct.pack("<I", len(body)) + body)

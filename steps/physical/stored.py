@@ -109,7 +109,10 @@ class Recording:
 
     @property
     def disk_bytes(self) -> int:
-        """The approximate size of the restored data directory with its redo log. Each stage repeats this total."""
+        """The approximate size of the restored data directory, including the redo log.
+
+        Each clone stage reports an estimate of the whole size, so the estimates are not added up.
+        """
         return max((state.disk for state in self.stages.values()), default=0)
 
     def to_json(self) -> dict[str, Any]:
@@ -135,7 +138,9 @@ class Recording:
             raise InvalidDump(f"{manifest.name} is a dump, not a physical backup. Use restore or decrypt-backup.")
         try:
             if record["descriptorFormat"] != DESCRIPTOR_FORMAT or record["protocol"] > VERSION:
-                raise InvalidDump(f"{manifest.name} uses a newer clone protocol. Use the version that created it.")
+                raise InvalidDump(
+                    f"{manifest.name} uses a newer clone protocol. Use the version of Tiphys that created it."
+                )
             return cls(
                 int(record["protocol"]),
                 dict(record["settings"]),
@@ -171,7 +176,10 @@ class PhysicalBackup:
         self.manifest = Manifest.parse(content, physical=True)
         self.recording = Recording.of(self.manifest)
         if not self.manifest.encryption:
-            raise InvalidDump(f"{MANIFEST} of {source.place} was modified: a physical backup is always encrypted.")
+            raise InvalidDump(
+                f"{MANIFEST} of {source.place} was modified: it lists no encryption, but a physical backup is always "
+                "encrypted."
+            )
         self._cipher = Cipher.of(loads(MANIFEST, content), Keyring.read(os.environ))
 
     @property

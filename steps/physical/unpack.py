@@ -43,7 +43,7 @@ class _File:
 
 
 _Files = dict[tuple[bool, int], _File]
-"""The files to write, keyed by a tuple of whether the file is a redo log and its file number."""
+"""The files to write, keyed by `(is_redo_log, file_number)`."""
 
 
 def unpack(backup: PhysicalBackup, target: Path, parallel: int, advance: Callable[[int], None]) -> int:
@@ -88,8 +88,8 @@ def _final_files(backup: PhysicalBackup) -> _Files:
     for part, is_redo, file in _descriptors(backup):
         if backup.recording.encrypted_tablespaces or file.flags & (protocol.ENCRYPTED | protocol.HAS_KEY):
             raise Refused(
-                f"{backup.manifest.name} has encrypted tablespaces, whose keys only a server with a keyring can "
-                "store. Run `step serve-backup`, and let such a server clone it (see docs/physical-backups.md)."
+                f"{backup.manifest.name} has encrypted tablespaces, which need a server with a keyring. Run "
+                "`step serve-backup`, and let such a server clone the backup (see docs/physical-backups.md)."
             )
         key, name = (is_redo, file.number), f"#innodb_redo/#ib_redo{file.number}" if is_redo else file.name
         entry = files.setdefault(key, _File(name, file.size, file.space, file.space_flags, part == DDL))
@@ -170,7 +170,7 @@ def _first_page(file: _File, page_size: int, version: str) -> bytearray:
     struct.pack_into(">II", page, 8, major * 10000 + minor * 100 + patch, 1)
     struct.pack_into(">II", page, 34, file.space, file.space)
     struct.pack_into(">I", page, 54, file.space_flags)
-    if file.space_flags >> 1 & 15:  # ROW_FORMAT=COMPRESSED
+    if file.space_flags >> 1 & 15:  # A ROW_FORMAT=COMPRESSED page has a different checksum.
         page[:4] = (_crc32c(page[4:16]) ^ _crc32c(page[24:26]) ^ _crc32c(page[34:])).to_bytes(4, "big")
     else:
         page[:4] = page[-8:-4] = (_crc32c(page[4:26]) ^ _crc32c(page[38:-8])).to_bytes(4, "big")

@@ -50,7 +50,7 @@ def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_c
     try:
         with closing(Bucket.from_environment()) as bucket:
             dump = TemporaryDump(bucket, kube.namespace, workflow)
-            # The live cluster needs cleaning up only if the dump is complete, because nothing is loaded before then.
+            # Skip the live cluster if the temporary dump is incomplete, because the run has not loaded anything yet.
             if dump.is_complete() and (resource := kube.find("innodbclusters", cluster)):
                 credentials = root_credentials(kube, resource)
                 settle(Target(wait_for_primary(kube, cluster, credentials, seconds), credentials), dump)

@@ -68,8 +68,8 @@ def replay_around_conflicts(
     """
     copy = read_copy(connection, target.credentials.user)
     if script is None or copy.missing or copy.fold_case:
-        # If the load could not create some objects, accept all conflicts.
-        # The missing objects make the run report a failure at the end anyway.
+        # If the server rejected any table or other object of the backup, accept all predicted conflicts.
+        # Those rejected objects already make the run report an incomplete restore at the end.
         script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
     # Record the GTIDs that this recovery skips, so that a later run cannot apply them out of order.
     state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)

@@ -86,7 +86,7 @@ class FindBackupOutputs:
     "--clone",
     type=click.Choice(["auto", "always", "never"]),
     default="auto",
-    help="Load one server and clone the others from it, which is faster for large backups. With auto, servers are "
+    help="Load one server and clone the others from it, which is faster for large backups. With `auto`, servers are "
     "cloned if the backup has at least 1 GiB of rows.",
 )
 @option(
@@ -172,7 +172,7 @@ def find_backup(
             deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery_target))
         if existing is not None:
             _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(recovery_target))
-            deploy_version = version or ""  # If this is empty, deploy-cluster keeps the current version.
+            deploy_version = version or ""  # An empty version makes deploy-cluster keep the current one.
         else:
             deploy_version = _version(plan, version)
     finally:
@@ -216,7 +216,7 @@ def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBack
     elif source:
         lacks = list(spec_for(source, cluster)[1])
     else:
-        with suppress(BadParameters):  # Ignore a damaged spec, because this restore does not use it.
+        with suppress(BadParameters):  # The stored spec is only used for a warning, so ignore a damaged one.
             stored = SourceSpec.parse(backup.manifest.cluster_spec, name)
             lacks = [*lacking(stored, new_cluster(cluster, wanted)), *stored.omitted]
     if lacks:
@@ -247,7 +247,8 @@ def _check_cluster_is_empty(
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
     if recovery and (resource.get("status") or {}).get("createTime"):
-        # Recover servers that restarted during an earlier replay. They cannot rejoin, so deploy-cluster would time out.
+        # A server that restarted during an earlier binlog replay cannot rejoin the group by itself.
+        # Recover such servers now, or deploy-cluster would time out while it waits for them.
         wait_for_servers(kube, cluster, credentials)
     primary = read_topology(kube, cluster, credentials=credentials).primary
     if primary is not None and primary.address:

@@ -23,8 +23,8 @@ def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
         and candidate.gtid_executed
         and gtids_of(candidate) == gtids_of(newest)
     ]
-    # Ignore backups taken before the cluster's GTID history forked.
-    # The same GTID may identify different transactions before and after a fork.
+    # Ignore an older backup if the cluster may have lost transactions or reused GTIDs between it and the newest one.
+    # After such a fork in the history, two backups with equal GTID sets may contain different data.
     if same:
         forks = [candidate.history.ended_by for candidate in archives_of(bucket, newest.namespace, newest.cluster)]
         same = [

@@ -102,7 +102,10 @@ class _TooLarge(Exception):
 
 
 class _EmptyEnum(Exception):
-    """Signals that a batch's warnings may come from the ENUM error value, which is dumped as an empty string."""
+    """Signals that a batch must be loaded again, with a statement that counts empty ENUM values.
+
+    MySQL stores an invalid ENUM value as an empty string. Loading that string causes a warning that is harmless.
+    """
 
 
 def load_rows(

@@ -85,8 +85,8 @@ def startup_conflicts(plan: RestorePlan, target: Mapping[str, str], *, replay: b
 def may_need_lenient_mode(plan: RestorePlan, *, replay: bool) -> bool:
     """Return whether the restore may need `innodb_strict_mode=OFF` to create a table.
 
-    This applies only if the source had the setting off. Tables with storage options or many columns are at risk, and so
-    is any table that a replay creates.
+    The result is False unless the source server ran with strict mode off. Strict mode may reject a table that has
+    storage options or many columns. A binlog replay is always assumed to create such a table.
     """
     source = plan.settings.variables
     # Compute how many columns always fit in a row.

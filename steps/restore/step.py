@@ -42,7 +42,7 @@ from steps.termination import fail_on_sigterm
 __all__ = ["RestoreOutputs", "restore", "restore_from", "wait_for_primary"]
 
 ATTEMPTS = 4
-"""The number of attempts that the step makes if the primary or S3 becomes unavailable."""
+"""Maximum number of attempts at a restore, which is retried if the primary or S3 becomes unavailable."""
 
 PRIMARY_SECONDS = 120.0
 """Timeout per attempt for the group to elect a primary that accepts writes."""

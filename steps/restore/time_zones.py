@@ -1,4 +1,7 @@
-"""Chooses the time zone for loading a table, which must be the zone in which its stored columns were computed."""
+"""Chooses the session time zone in which each table is loaded.
+
+The load recomputes stored generated columns. To get the original values, it must use the original time zone.
+"""
 
 from __future__ import annotations
 

@@ -23,7 +23,11 @@ from steps.set_config.settings import Setting
 
 UNKNOWN_VARIABLE, READ_ONLY, NOT_GLOBAL, WRONG_VALUE = 1193, 1238, 1228, 1231
 NO_MODE = "TIPHYS_ONLY_ASKS"
-"""An invalid sql_mode, used to make a SET statement fail after its other assignment has been checked."""
+"""A deliberately invalid `sql_mode` that turns a SET statement into a dry run.
+
+In `SET GLOBAL name = value, SESSION sql_mode = ...`, the server validates the first assignment and rejects the second.
+It then applies neither.
+"""
 NO_VALUE = frozenset({1115, 1210, 1231, 1232, 1273, 1286, 1292, 1298, 1649})
 """Errors for an invalid value, including an unknown character set, collation, storage engine or time zone."""
 KIND_SQL = "SELECT data_type, min_value, max_value FROM performance_schema.variables_metadata WHERE variable_name = %s"

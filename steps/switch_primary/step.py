@@ -256,8 +256,8 @@ class _Switch:
         details = "; ".join(f"{pod} {problem}" for pod, problem in lagging.items())
         raise TimedOut(
             f"{new_primary.pod} is the primary of {self._cluster} (server {new_primary.id}), but after "
-            f"{self._seconds} s not every Router sends writes to it: {details}. Check that Router's log (kubectl "
-            "logs), or delete its pod so that a new Router reads the current topology."
+            f"{self._seconds} s not every Router sends writes to it: {details}. Check the log of each listed "
+            "Router (kubectl logs), or delete its pod so that a new Router reads the current topology."
         )
 
 

@@ -136,8 +136,9 @@ class SourceComparison:
             self.result = replace(self.result, server=server.pod)
             if release_of(server.version) != release_of(version):
                 raise StepError(
-                    f"{server.pod} runs MySQL {server.version} and the scratch cluster runs {version}, which may show "
-                    "definitions differently. Finish the upgrade, and verify a new backup."
+                    f"{server.pod} runs MySQL {server.version} and the scratch cluster runs {version}. Different "
+                    "versions may print the same schema definition differently, so the two cannot be compared. "
+                    "Finish the upgrade, and verify a new backup."
                 )
             wait_until_applied(server, credentials, history.group, archived)
             users = (credentials.user, self._copy.credentials.user, history.administrator, "mysql_router*")

@@ -60,7 +60,7 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
     if order.servers > 1:
         try:
             grow(kube, order.scratch, primary, order.servers, time.monotonic() - started)
-        except TimedOut as error:  # The first server already runs on the backup's data.
+        except TimedOut as error:  # The backup is not at fault, because one server is already running on it.
             raise NotStarted(str(error)) from error
         for address in find_primary(kube, order.scratch).others:
             with session(address, SERVER_PORT, primary.credentials) as connection:
@@ -83,7 +83,7 @@ def check_clone(order: VerificationRequest, target: Target) -> DataResult:
                 bar.advance(len(results) - bar.done)
             if not interrupted and len(results) < len(plans):
                 raise Temporary(f"The scratch server at {target.host} became unavailable during the checks.")
-            # A crash ends every connection, so check the interrupted tables one at a time to find its cause.
+            # A crash interrupts all running checks, so repeat them one at a time to find the table that caused it.
             for table in interrupted:
                 results[_name(table)] = _check_again(target, table, order.timeout_seconds)
                 if crashed := CRASHED in results[_name(table)].bad:

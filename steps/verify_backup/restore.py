@@ -66,8 +66,8 @@ def provide_server(
     """Restore the backup into a scratch cluster, and return the number of rows loaded. A retry resumes the restore.
 
     Args:
-        workflow: The run that owns the cluster, or an empty string if an earlier step has started it.
-        part: The tables to load, if the others are not needed. A physical backup is always restored whole.
+        workflow: The run that owns the scratch cluster. Pass an empty string if an earlier step started the cluster.
+        part: The tables to load, or None to load the whole backup. A physical backup is always restored whole.
     """
     if order.method == PHYSICAL:
         clone_scratch(kube, order, workflow or order.run)
@@ -102,7 +102,7 @@ def run_restore_step(order: VerificationRequest, namespace: str) -> int:
     options = [f"--namespace={namespace}", f"--cluster={order.scratch}", f"--backup={order.backup}"]
     options.append(f"--parallel={order.parallel}")
     if order.keyless:
-        # Add invisible primary keys, because Group Replication would otherwise reject the rows of these tables.
+        # Add an invisible primary key to tables that have no key, or Group Replication would reject their rows.
         options.append("--invisible-key=true")
     with restore.make_context("restore", options) as context:
         restored = restore.function(**context.params)

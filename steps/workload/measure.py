@@ -177,7 +177,7 @@ class WorkloadMeasurement:
         self._ledger = WorkloadClients(run, endpoint, None, self._clock, interval=interval, writers=WRITERS, readers=0)
 
     def __enter__(self) -> WorkloadMeasurement:
-        """Start the clients and wait until all writes have succeeded for `STEADY_SECONDS`.
+        """Start the clients, and wait until they have been writing for `STEADY_SECONDS` without a failure.
 
         Raises:
             Refused: Writes did not reach a steady state in time. Nothing was changed.

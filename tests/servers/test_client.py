@@ -168,7 +168,8 @@ async def test_key_is_handled_by_one_worker_at_a_time_and_retried_on_failure() -
     for _ in range(10):
         queue.add(("ns", "a"))
     await asyncio.sleep(0.005)
-    queue.add(("ns", "a"))  # Adding a key while its handler is running makes the handler run once more.
+    # Queue the key again while it is being handled. The handler must then be called again after it returns.
+    queue.add(("ns", "a"))
     await eventually_async(lambda: len(calls) >= 3)
     await asyncio.sleep(0.1)
     assert peak == 1 and len(calls) <= 4

@@ -33,9 +33,10 @@ def bucket(bucket):
 
 
 class Cluster:
-    """A fake Kubernetes client whose operator advances one step each time the MySQLBackup is read.
+    """A fake Kubernetes client that also simulates how the operator runs a MySQLBackup.
 
-    A step is a new status and the files to write. Like MySQL Shell, the operator refuses a folder that is not empty.
+    Each read of the MySQLBackup applies the next item of `steps`, which gives a new status and the files to write.
+    As with MySQL Shell, the backup fails if its folder is not empty.
     """
 
     namespace = "tiphys"

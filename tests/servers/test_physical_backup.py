@@ -165,7 +165,7 @@ def test_donor_refuses_the_right_password_from_another_address(stored, tmp_path,
         donor.allowed = [ip_network("192.0.2.1")]
         with pytest.raises(StepError, match="may not clone this backup"):
             clone_from(donor, tmp_path / "data")
-        # The server listens on SOURCE, but connects from 127.0.0.1.
+        # The refused address is 127.0.0.1, because the server connects from there although it listens on SOURCE.
         assert (donor.stage, donor.refused) == ("", {"127.0.0.1"})
         assert "clone-client-refused" in capsys.readouterr().err
         donor.allowed = [ip_network("127.0.0.1")]
@@ -193,7 +193,7 @@ def test_damaged_object_stops_clone_and_unpacking_with_its_name(stored, bucket, 
 
 
 def test_channels_of_the_source_are_removed_but_not_those_of_a_running_mysql_shell(original):
-    # MySQL Shell 9.6.0 had these two channels while Oracle's operator created a group on a cloned server.
+    # MySQL Shell 9.6.0 was seen to use these replication channels while it created a group for Oracle's operator.
     shell = {"mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__"}
     with session(SOURCE, 3306, ROOT) as connection:
         for channel in (*shell, "upstream"):

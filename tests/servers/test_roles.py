@@ -166,7 +166,10 @@ VARIABLES = {
     ("backup/operator_backup", "resource"): ["mysqlbackups", "secrets"],
     ("verify_backup/scratch_cluster", "resource"): ["persistentvolumeclaims", "secrets"],
 }
-"""The resource types that a variable may hold, keyed by (module, variable name)."""
+"""Resource types for the Kubernetes calls that pass the type in a variable instead of a string literal.
+
+Each key is a module and the name of such a variable. The value lists the types that the variable can have.
+"""
 
 NAMES = {
     "configmaps": {

@@ -449,7 +449,9 @@ def test_missing_or_invalid_kubeconfig_is_a_one_line_error(platform: Settings) -
         file = platform.home / f"kubeconfig-{number}"
         file.write_text(text)
         useless = call(platform, "wait", "x", kubeconfig=str(file))
-        expected = f"Error: the kubeconfig {file} (cannot be read: |is not a valid kubeconfig; ).*unset KUBECONFIG.*\n"
+        expected = (
+            f"Error: (the kubeconfig {file} cannot be read: |{file} is not a valid kubeconfig; ).*unset KUBECONFIG.*\n"
+        )
         assert useless.returncode == 1 and re.fullmatch(expected, useless.stderr), text
     both = call(platform, "wait", "x", kubeconfig=f"{platform.home / 'absent'}:{platform.kubeconfig}")
     assert "no run x" in both.stderr

@@ -1,4 +1,7 @@
-"""Tests of the results, conflicts and refusals of undo-transaction, on a real group with a real archive."""
+"""Tests of the `undo-transaction` step against a real MySQL group and binlog archive.
+
+They cover successful undos, conflicts with later changes, and requests that the step refuses.
+"""
 
 import json
 from dataclasses import replace

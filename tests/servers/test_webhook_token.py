@@ -53,7 +53,7 @@ def add_team(api: ApiServer, name: str, events_namespace: str = "bus") -> Cluste
 def test_each_team_gets_its_own_token_from_the_shared_namespace(api: ApiServer, bus: Cluster) -> None:
     shop, blog = add_team(api, "shop"), add_team(api, "blog")
     add_token(bus, "bus", "tiphys-shop-webhook", "of shop")
-    with pytest.raises(ToolError, match="neither has its shared bus"):
+    with pytest.raises(ToolError, match="not in the namespace of the shared event bus either"):
         read_token(blog)
     add_token(bus, "bus", "blog-hook", "of blog")
     assert (read_token(shop), read_token(blog, "blog-hook")) == ("of shop", "of blog")

@@ -127,7 +127,7 @@ def idle_donor(**values):
 
 
 def wait_for_clone(donor, *pods):
-    """Wait for up to 10 s without progress, for a cluster that has these pods."""
+    """Wait for the clone in a fake cluster that has the given pods. Time out after 10 s without progress."""
     kube = SimpleNamespace(cluster=lambda _: {"metadata": {}}, servers=lambda _: list(pods))
     return seed._wait_for_group(kube, "copy", SimpleNamespace(manifest=backup()), donor, 10)
 
@@ -152,7 +152,7 @@ def test_only_the_current_first_pod_and_the_configured_networks_may_clone(fast_c
 
 
 def copy_in_attempts(monkeypatch, donor, *lengths):
-    """Simulate clones that each receive one byte per poll, up to their length. The last one succeeds."""
+    """Simulate one clone attempt for each item of `lengths`, at one byte per poll. Only the last attempt succeeds."""
 
     def states():
         for number, length in enumerate(lengths):

@@ -1,4 +1,7 @@
-"""Tests that a step image reports when it is older than its template, and that older templates keep working."""
+"""Tests of version skew between the step image and the WorkflowTemplate that runs it.
+
+A step must fail with a clear error if the template is newer than the image, and still run if the template is older.
+"""
 
 from __future__ import annotations
 

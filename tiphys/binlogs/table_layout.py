@@ -112,7 +112,7 @@ def logged_layout(event_data: bytes, table: TableMap) -> Layout:
 
 
 def named_layout(logged: Layout, definition: Definition, source: str, max_hidden: int = 0) -> Layout | None:
-    """Return a copy of the layout `logged`, completed from the table's `definition`.
+    """Combine the column layout from the binary log (`logged`) with the table's definition, and return the result.
 
     The definition supplies the column names, the ENUM and SET values, and the key. Returns None if the definition does
     not match the logged columns.

@@ -101,7 +101,10 @@ def _volume_differs(kube: Kube, bus: Object, volume: Volume | None) -> bool:
 
 
 def _requested_volume(bus: Object) -> Volume | None:
-    """Return the volume that a bus's spec requests for each pod, with Argo Events' defaults filled in."""
+    """Return the persistent volume that an EventBus requests for each pod, or None if it requests none.
+
+    Fields that the spec omits get the default values of Argo Events.
+    """
     persistence = (bus["spec"].get("jetstream") or {}).get("persistence")
     if persistence is None:
         return None

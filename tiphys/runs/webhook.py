@@ -48,7 +48,10 @@ def read_token(cluster: Cluster, secret: str = _TOKEN_SECRET) -> str:
         data = cluster.call("GET", f"/api/v1/namespaces/{events_namespace}/secrets/{name}")["data"]
         return base64.b64decode(data["token"]).decode()
     except (NotFound, KeyError) as error:
-        raise ToolError(f"{missing}, and neither has its shared bus; ask an administrator to create it") from error
+        raise ToolError(
+            f"{missing}. The token is not in the namespace of the shared event bus either; ask an administrator to "
+            "create the Secret"
+        ) from error
     except Forbidden as error:
         raise ToolError(
             f"{missing}. If its events are on a shared bus, ask an administrator to copy the token into that Secret "

@@ -34,13 +34,13 @@ class Name(NamedTuple):
 
 
 class Token(NamedTuple):
-    """A word, a symbol or a quoted string.
+    """A token of an SQL statement: a bare word, a symbol or a quoted string.
 
     Attributes:
-        word: The word or symbol in uppercase. Empty for a quoted string, so that it never matches a keyword.
+        word: The token's text in uppercase, for comparison with keywords. It is empty if the token is quoted.
         value: The text without its quotes.
         start: Offset of the token in the statement.
-        end: Offset after the token.
+        end: Offset of the first character after the token.
         escapes: Whether a backslash in `value` starts an escape sequence.
     """
 

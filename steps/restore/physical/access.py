@@ -17,7 +17,10 @@ SETTING, VARIABLE = "clone-networks", "TIPHYS_CLONE_NETWORKS"
 
 
 def configured_networks() -> Networks:
-    """Return the networks in the setting `clone-networks`, which is needed if connections lose their source address."""
+    """Return the additional networks that may clone a backup, from the `clone-networks` setting.
+
+    The setting is needed if a service mesh or NAT changes the source address of the recipient's connections.
+    """
     try:
         return [ip_network(item, strict=False) for item in os.environ.get(VARIABLE, "").replace(",", " ").split()]
     except ValueError as error:
@@ -28,7 +31,7 @@ def configured_networks() -> Networks:
 
 
 def allowed_networks(pod: Object | None) -> Networks:
-    """Return the current addresses of the recipient's pod, and the configured networks."""
+    """Return the networks that may clone the backup: the recipient pod's current addresses, plus `clone-networks`."""
     addresses = [lookup(pod, "status", "podIP"), *(each["ip"] for each in lookup(pod, "status", "podIPs") or ())]
     own = {ip_network(address) for address in addresses if address}
     if any(network.is_loopback for network in own):

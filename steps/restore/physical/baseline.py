@@ -31,10 +31,10 @@ _BATCH_ROWS = 100
 
 
 def cloned_gtids(manifest: Manifest, executed: GtidSet) -> GtidSet:
-    """Return the GTIDs in a restored server that came from the source cluster.
+    """Return the part of a restored server's GTID set that came from the source cluster.
 
     Raises:
-        StepError: They do not include all of the manifest's `gtid_executed`, or go beyond its `gtid_after`.
+        StepError: That part lacks a GTID of the manifest's `gtid_executed`, or has one outside its `gtid_after`.
     """
     before, after = GtidSet.parse(manifest.gtid_executed), GtidSet.parse(manifest.gtid_after)
     cloned = GtidSet({source: ranges for source, ranges in executed.parts.items() if source in after.parts})
@@ -78,7 +78,7 @@ def _definitions(connection: Any, administrator: str) -> Iterator[list[Any]]:
 
 
 def read_baseline(connection: Any) -> RestorePlan:
-    """Return the stored GTID set and definitions as a `RestorePlan`, as if they came from a dump without rows."""
+    """Return the GTID set and schema definitions that were saved after the clone, as a `RestorePlan` without rows."""
     items: dict[str, list[Any]] = defaultdict(list)
     for (text,) in query(connection, f"SELECT item FROM {TABLE} ORDER BY id"):
         kind, *values = json.loads(text)

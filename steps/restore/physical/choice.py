@@ -37,7 +37,7 @@ def unfinished_backup(cluster: Object | None, workflow: str = "") -> str:
 
 
 def check_same_backup(bucket: Bucket, cluster: str, begun: str, backup: str, source: tuple[str, str]) -> None:
-    """Raise Refused unless the parameter `backup` can refer to the backup that is being restored into a cluster.
+    """Raise Refused if the `backup` parameter does not match `begun`, the backup of the cluster's unfinished restore.
 
     Args:
         source: The namespace and the name of the cluster that `latest` refers to.
@@ -69,7 +69,10 @@ class NewCluster:
     needs_dump: list[str] = field(default_factory=list)
 
     def plan(self, backup: PhysicalBackup) -> tuple[ClusterRequest, SourceSpec | None]:
-        """Return the cluster request with the backup's version and settings, and the spec to copy if `like` is set."""
+        """Return the cluster request, completed with the backup's version and settings.
+
+        Also return the cluster spec that the `like` parameter selects, or None if `like` is not set.
+        """
         manifest = backup.manifest
         source = read_source(self.kube, self.like, backup.source, manifest.name) if self.like else None
         copied = spec_for(source, self.name)[0].get("mycnf", "") if source else ""
@@ -107,7 +110,7 @@ class NewCluster:
         """Return the backups that the parameter `backup` may refer to, newest first.
 
         Raises:
-            StepError: All of them are physical backups that cannot serve this request.
+            StepError: Only physical backups match, and none of them can be restored into the requested cluster.
         """
         if backup == "latest":
             found = read_catalog(self.bucket, leftovers=False).latest(
@@ -119,7 +122,7 @@ class NewCluster:
             except Temporary:
                 raise
             except StepError:
-                # Ignore the error here. The later search for a dump either reports it or finds another tool's dump.
+                # This may be another tool's dump, so leave it to the later search for dumps to report any error.
                 return []
         usable = [item for item in found if not item.physical or (backup == "latest" and self.accepts(item))]
         if found and not usable:

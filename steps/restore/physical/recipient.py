@@ -19,7 +19,7 @@ METADATA = "mysql_innodb_cluster_metadata"
 _INCOMPATIBLE = frozenset({*range(3864, 3874), 1021, 1114, 3675})
 """CLONE errors that a retry cannot fix: a mismatched version, platform or setting, a missing plugin, or a full disk."""
 _SHELL_CHANNELS = ("mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__")
-"""Temporary channels that MySQL Shell uses while it creates a group. The creation fails if the first one is removed."""
+"""Temporary channels that MySQL Shell uses to create a group. The creation fails if `mysqlsh.test` is removed."""
 _FOREIGN_ACCOUNTS = rf"""
 SELECT user, host FROM mysql.user WHERE (user LIKE 'mysql\_innodb\_cluster\_%' OR user = 'tiphys_binlogs')
 AND CAST(user AS BINARY) NOT IN (
@@ -50,7 +50,7 @@ def watch_clone(connection: Any, donor: str, on_failure: Callable[[str], None]) 
     import mysql.connector
 
     if not query(connection, "SHOW TABLES IN performance_schema LIKE 'clone_status'"):
-        return False  # The sidecar has not installed the plugin yet.
+        return False  # The operator's sidecar has not installed the clone plugin yet.
     status = "SELECT state, source, pid, error_no, error_message FROM performance_schema.clone_status"
     for state, source, session_id, number, message in query(connection, status):
         if state == "In Progress" and donor and source != donor:
@@ -110,7 +110,10 @@ def admit_operator(connection: Any, operator: Credentials) -> None:
 
 
 def remove_source_state(target: Target, manifest: Manifest) -> None:
-    """Drop the source cluster's internal accounts and channels, and enable only the events that ran on its primary."""
+    """Drop the internal accounts and replication channels that were cloned from the source cluster.
+
+    Also enable exactly those scheduled events that were enabled on the source's primary.
+    """
     enabled = {tuple(event) for event in (manifest.physical or {}).get("enabledEvents", ())}
     with target.session() as connection:
         remove_channels(connection)
@@ -118,13 +121,14 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
         for account in query(connection, _FOREIGN_ACCOUNTS):
             query(connection, f"DROP USER {sql_account(account)}")
         for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
-            # A secondary's events are REPLICA_SIDE_DISABLED, or ENABLED if it created them while it was the primary.
+            # On a secondary, an event is REPLICA_SIDE_DISABLED unless that server created it as the primary.
+            # Take each event's status from the manifest, because the backup may come from a secondary.
             if event[2].endswith("SIDE_DISABLED") or (event[2] == "ENABLED" and event[:2] not in enabled):
                 alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")
 
 
 def set_root_password(target: Target, password: str) -> None:
-    """Give all accounts with the administrator's name a new password, and check that the old one no longer works."""
+    """Change the administrator's password for every host, and check that the old password no longer works."""
     old = target.credentials
     with target.session() as connection:
         accounts = "SELECT user, host FROM mysql.user WHERE user = %s AND plugin LIKE %s"

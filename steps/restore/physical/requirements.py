@@ -49,7 +49,7 @@ def version_of(manifest: Manifest, requested: str) -> str:
 
 
 def version_problems(source: str, version: str) -> list[str]:
-    """Return the reason why a server of `version` cannot clone a server of version `source`, if there is one."""
+    """Return why MySQL `version` cannot clone data from MySQL version `source`, or an empty list if it can."""
     if not (needed := version_for(source)):
         return [f"it is from MySQL {source}, which the operator cannot run"]
     old, new = (
@@ -66,7 +66,7 @@ def required_settings(manifest: Manifest) -> dict[str, str]:
 
 
 def added_settings(manifest: Manifest, chosen: Mapping[str, str]) -> dict[str, str]:
-    """Return the source's non-default settings, except those that the new cluster's `mycnf` sets (`chosen`)."""
+    """Return the source server's non-default settings, except those in `chosen`, the new cluster's own `mycnf`."""
     added = differences(manifest.settings.variables, DEFAULTS, [*RESULTS, *LIMITS, TRANSACTION_LIMIT])
     required = required_settings(manifest)
     added |= {name: value for name, value in required.items() if not same_value(value, _MUST_MATCH[name])}
@@ -79,7 +79,7 @@ def added_settings(manifest: Manifest, chosen: Mapping[str, str]) -> dict[str, s
 def mycnf_of(manifest: Manifest, given: str, copied: str = "") -> str:
     """Return the `mycnf` parameter of a new cluster: the `given` settings plus those that the backup needs.
 
-    `copied` is the option file that the new cluster copies from the cluster spec selected by `like`.
+    `copied` is the option file that the new cluster inherits if the `like` parameter is set.
     """
     added = added_settings(manifest, settings_of(copied) | settings_of(my_cnf(given)))
     return ";".join(filter(None, [as_parameter(added), given]))
@@ -113,12 +113,12 @@ def spec_problems(manifest: Manifest, spec: Mapping[str, Any], architectures: Co
 
 
 def _keyring_problem(keyring: Mapping[str, Any] | None) -> str:
-    """Return the reason why a server could not store the master key that it creates during a clone, if there is one."""
+    """Return why a keyring cannot store the master key that a clone creates, or an empty string if it can."""
     if not keyring:
         return "the cluster would have no keyring"
     for kind in ("file", "encryptedFile"):
         if lookup(keyring, kind, "readOnly"):
-            # `like` keeps the source's file in this case, and MySQL writes to it if the volume allows that.
+            # With `like`, a read-only keyring file is shared with the source, and a clone may still write to it.
             return f"keyring.{kind}.readOnly is set"
         for volume, source in (lookup(keyring, kind, "storage") or {}).items():
             if volume in _READ_ONLY_VOLUMES or lookup(source, "readOnly"):

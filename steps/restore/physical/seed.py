@@ -50,11 +50,11 @@ It is used while `rootPassword` is set to the password from the backup.
 STALL_SECONDS = 1800.0
 """How long a restore may go without progress. It must cover image pulls and crash recovery after the clone."""
 MAX_RESTARTS = 5
-"""How often the server may start its clone from the beginning again in one attempt of the step."""
+"""Maximum number of times that the server may restart its clone from scratch during one attempt of the step."""
 
 
 class NotStarted(StepError):
-    """A server failed to start or to begin its clone, which says nothing about the backup."""
+    """A server failed to start or to begin its clone. This does not mean that the backup is damaged."""
 
 
 class HeldBackup(PhysicalBackup):
@@ -133,7 +133,7 @@ def seed(
 
 @contextmanager
 def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
-    """Serve a backup on this pod's IP address, taken from the pod's route to the API server."""
+    """Serve a backup on the IP address that this pod uses to reach the API server."""
     api = os.environ.get("KUBERNETES_SERVICE_HOST") or "127.0.0.1"
     if ":" in api:
         raise Refused("MySQL cannot clone from an IPv6 address. Choose a backup that was made with method=tiphys.")
@@ -249,7 +249,7 @@ def _advice(name: str, donor: Donor) -> str:
 def _advance(
     kube: Kube, name: str, backup: HeldBackup, donor: Donor, on_failure: Callable[[str], None]
 ) -> Target | str:
-    """Run the SQL that the first server needs in its current phase of the clone.
+    """Check the clone's progress on the new cluster's first server, and run the SQL that the current phase requires.
 
     Return the server once it is the primary. Until then, return a description of what the restore is waiting for.
     """

@@ -94,7 +94,8 @@ def clone_backup(
             wanted, source = NewCluster(kube, bucket, cluster, requested, like).plan(opened)
             resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
             if source and source.name == cluster:
-                # A source of the same name may be running in another namespace, and a clone needs none of its keys.
+                # Use a separate keyring, because a source cluster of the same name may still run in another namespace.
+                # A clone does not need the source's keys.
                 separate_keyring(resource["spec"], cluster)
             # This call raises Refused if later steps would be unable to verify the cluster's certificates.
             tls.trust_for(kube, resource)
@@ -120,8 +121,8 @@ def finish_clone(
     The scheduler stays off if the cluster's `mycnf` turns it off.
 
     Raises:
-        Refused: An earlier run restored the cluster to another point, or began a recovery that this run does not
-            continue.
+        Refused: An earlier run restored the cluster to a different point in time. Also raised if `plan` is None
+            but an earlier run left a binlog replay unfinished.
     """
     runs_events = same_value(settings_of(cluster["spec"].get("mycnf", "")).get("event_scheduler", "ON"), "ON")
     with target.session() as connection:
@@ -140,7 +141,7 @@ def finish_clone(
                 if later_settings.get("partial_revokes") == "ON":
                     allow_partial_revokes(target)
                 temporary_settings.remember(connection, state, [*recovery.SETTINGS, *state.source_values])
-                # The scheduler was turned off only for the clone, so have the recovery set it to ON at the end.
+                # The event scheduler was turned off only for the clone, so have the recovery turn it on at the end.
                 if runs_events:
                     temporary_settings.forget(state, ["event_scheduler"])
                     state.settings["event_scheduler"] = "ON"

@@ -125,7 +125,7 @@ def _match_group_mode(session: Session, peer: str, admin: Account) -> None:
 
 
 def set_seeds(address: str, admin: Account, places: str) -> None:
-    """Set group_replication_group_seeds to `places`. The value takes effect at the server's next join.
+    """Set a server's `group_replication_group_seeds`, which it uses the next time that it joins the group.
 
     Raises:
         SqlError: The server is not responding.
