@@ -33,7 +33,7 @@ spec:
         description: Number of connections that read rows.
         value: "4"
       - name: method
-        description: Backup method. With tiphys, this step writes the dump. With operator, Oracle's operator writes it from a MySQLBackup, and this step reads it back to verify it. With physical, this step stores an encrypted copy of the InnoDB files. That copy restores much faster, but only in full and only into the same MySQL series.
+        description: Backup method. With `tiphys`, this step writes a dump. With `operator`, Oracle's operator writes the dump for a MySQLBackup, and this step reads it back to verify it. With `physical`, this step stores an encrypted copy of the InnoDB files. That copy restores much faster, but only in full and only into the same MySQL series.
         enum:
           - tiphys
           - operator

@@ -137,7 +137,7 @@ spec:
         description: 'New cluster: seconds to wait until all members are ONLINE and all Routers are ready.'
         value: "600"
       - name: clone
-        description: 'New cluster: load one server and clone the others from it, which is faster for large backups. With auto, servers are cloned if the backup has at least 1 GiB of rows.'
+        description: 'New cluster: load one server and clone the others from it, which is faster for large backups. With `auto`, servers are cloned if the backup has at least 1 GiB of rows.'
         enum:
           - auto
           - always
