@@ -16,6 +16,7 @@ from steps.alerts.incidents import read_incident
 from steps.alerts.targets import INCIDENTS_LABEL
 from steps.kube.pods import name_of
 from steps.kube.workflows import is_over, outputs_of
+from steps.locks.record import SEEN_PRIMARY
 from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
 from steps.mysql.topology import Member
 
@@ -27,6 +28,8 @@ def watched(platform: Platform, demo: str) -> Iterator[str]:
     platform.kube.label("innodbclusters", demo, {INCIDENTS_LABEL: "on"})
     yield demo
     platform.kube.label("innodbclusters", demo, {INCIDENTS_LABEL: None})
+    # A health check stores this annotation on a watched cluster. The chaos benchmark would report it as a leftover.
+    platform.kube.annotate("innodbclusters", demo, {SEEN_PRIMARY: None})
 
 
 def runs(platform: Platform, template: str) -> dict[str, dict]:

@@ -73,5 +73,6 @@ def test_wrong_delete_is_previewed_approved_and_undone_across_interruptions(plat
             assert "private newer" in next(tmp_path.glob("**/report.html")).read_text()
             assert f"id={ROWS - 1}" in next(tmp_path.glob("**/report-conflicts.csv")).read_text()
     finally:
+        kube.patch("cronworkflows", "reap", {"spec": {"suspend": False}})
         shop.archive("off")
         kube.delete("innodbclusters", CLUSTER)
