@@ -56,10 +56,10 @@ def add_random_objects(server, connection, schema, numbers, utc=False):
     if utc:  # Force UTC, because an applier may recompute STORED columns in another time zone and get different values.
         statements = [re.sub(r"^(SET .*time_zone = )'[^']*'", r"\1'+00:00'", each) for each in statements]
     sql(server, *statements)
-    drawn = tables.drawn(tuple(query(connection, COLLATIONS)))
+    drawn = tables.random_tables(tuple(query(connection, COLLATIONS)))
     query(connection, tables.LAX)
     named = [dataclasses.replace(each, name=numbered(each.name, number)) for number, each in enumerate(drawn, 1)]
-    return len(tables.make(connection, schema, named))
+    return len(tables.create_tables(connection, schema, named))
 
 
 def test_random_objects_from_the_backup_and_the_archive_equal_the_source(server, source, bucket, tmp_path, monkeypatch):
