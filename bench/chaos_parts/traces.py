@@ -17,7 +17,14 @@ from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
 from tiphys.local.api.errors import ApiError
 
 MARK = "tiphys.dev/"
-LASTING = ("tiphys.dev/created-with", "tiphys.dev/rebooted-at", "tiphys.dev/about", "tiphys.dev/cluster-selector")
+LASTING = (
+    "tiphys.dev/created-with",
+    "tiphys.dev/created-by",
+    "tiphys.dev/rebooted-at",
+    "tiphys.dev/seen-primary",
+    "tiphys.dev/about",
+    "tiphys.dev/cluster-selector",
+)
 """Permanent annotations on clusters and templates. They are not reported as leftovers of a drill."""
 MAY_NAME_IT = ("events", "workflows", "workflowtaskresults")
 """Resource kinds that record history, and may therefore still refer to a drill after it has ended."""
