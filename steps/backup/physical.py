@@ -33,6 +33,8 @@ from steps.s3.bucket import Bucket, ObjectExists
 CHECK_SECONDS = 1.0
 _DENIED = 1227
 _IDENTITY = "SELECT @@server_uuid, @@version, CURRENT_USER()"
+_REDO_REMEDY = "if the server crashed, delete #ib_archive/log_group_* from its data directory while no clone runs"
+"""MySQL deletes archived redo when a clone ends, but not after a crash of the server (seen with 9.7.4)."""
 
 
 @dataclass(frozen=True)
@@ -189,7 +191,8 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
                 recording = running.result()
             except BaseException as error:
                 recorder.abort(error)
-                _release_donor(credentials, options, session_id)
+                if not _release_donor(credentials, options, session_id) and Stage.PAGE_COPY in recorder.stages:
+                    log("archived-redo-may-remain", server=options.pod, remedy=_REDO_REMEDY)
                 raise
     except CloneError as error:
         raise _explain(error, options.pod, credentials.user) from error
@@ -199,8 +202,8 @@ def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOpt
     return recording
 
 
-def _release_donor(credentials: Credentials, options: PhysicalOptions, session_id: int) -> None:
-    """Kill the clone session on the donor.
+def _release_donor(credentials: Credentials, options: PhysicalOptions, session_id: int) -> bool:
+    """Kill the clone session on the donor. Return False if the donor could not be reached.
 
     This opens a new connection, because the monitoring session may have been interrupted.
     """
@@ -209,6 +212,8 @@ def _release_donor(credentials: Credentials, options: PhysicalOptions, session_i
             donor_session.end_session(connection, session_id, options.pod)
     except StepError as error:
         log("clone-session-not-ended", server=options.pod, session=session_id, why=str(error))
+        return False
+    return True
 
 
 def _explain(error: CloneError, pod: str, user: str) -> StepError:

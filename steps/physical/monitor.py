@@ -41,9 +41,10 @@ SELECT
      WHERE error_number = {TOO_MANY_CLONES}),
     (SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE member_state = 'RECOVERING')),
   (SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Innodb_redo_log_current_lsn'),
-  (SELECT MIN(id) FROM information_schema.processlist WHERE state LIKE 'Waiting for clone%')
+  (SELECT MIN(id) FROM information_schema.processlist WHERE state LIKE 'Waiting for clone%'),
+  (SELECT MIN(id) FROM information_schema.processlist WHERE state = 'altering table')
 """
-"""Query for the number of refused clone requests, the current LSN, and the ID of a thread blocked by the backup.
+"""Query for the number of refused clone requests, the current LSN, a blocked thread, and a thread that alters a table.
 
 If the server keeps no error statistics, each recovering member counts as a refused request. Blocked threads are read
 from `information_schema`, because the Performance Schema's process list does not show waits for a clone.
@@ -82,12 +83,12 @@ class Monitor:
 
     def __init__(self, connection: Any, recorder: Recorder, what: str) -> None:
         self._connection, self._recorder, self._what = connection, recorder, what
-        self._refused_clones, self._archive_start, _ = self._read()
+        self._refused_clones, self._archive_start, _, _ = self._read()
         self._blocked: tuple[int | None, float] = (None, 0.0)
 
-    def _read(self) -> tuple[int, int, int | None]:
-        ((refused, lsn, blocked),) = query(self._connection, _STATUS)
-        return int(refused), int(lsn or 0), blocked
+    def _read(self) -> tuple[int, int, int | None, int | None]:
+        ((refused, lsn, blocked, altering),) = query(self._connection, _STATUS)
+        return int(refused), int(lsn or 0), blocked, altering
 
     def check(self, now: float) -> None:
         """Raise an error if the backup must be aborted to protect the donor. Call this about once per second."""
@@ -97,7 +98,7 @@ class Monitor:
                 f"S3 has not accepted an upload for {STALL_SECONDS:.0f} s. The backup was aborted because waiting "
                 f"would delay DDL on {what}. Check the S3 server and the network."
             )
-        refused_clones, lsn, blocked = self._read()
+        refused_clones, lsn, blocked, altering = self._read()
         if stages and refused_clones > self._refused_clones:
             # Fail permanently, because a retry could occupy the donor again before the waiting server has cloned it.
             raise StepError(
@@ -107,6 +108,8 @@ class Monitor:
         if Stage.PAGE_COPY not in stages:
             self._archive_start = lsn
         elif Stage.REDO_COPY not in stages:
+            # An index build waits for the end of this stage, often in a helper thread that the process list omits.
+            blocked = blocked or altering
             limit = max(REDO_BYTES, REDO_SHARE * stages[Stage.FILE_COPY].estimate)
             if lsn - self._archive_start > limit:
                 raise Temporary(

@@ -2,6 +2,7 @@
 
 import os
 import random
+import shutil
 import subprocess
 import sys
 import threading
@@ -222,9 +223,16 @@ def test_killed_step_leaves_nothing_after_the_exit_handler_and_pruning(original,
 
 
 @STAGES
-def test_killed_donor_fails_the_backup_and_leaves_nothing_after_the_next_one(original, bucket, monkeypatch, stage):
+def test_killed_donor_leaves_only_archived_redo_that_the_log_says_how_to_delete(
+    original, bucket, monkeypatch, capsys, stage
+):
     change_stage = recorder.Recorder._change_stage
-    at_stage(monkeypatch, stage, original.kill)
+
+    def write_and_kill():
+        sql(SOURCE, "UPDATE shop.items SET k = k DIV 2 + 1", "DO SLEEP(1)")
+        original.kill()
+
+    at_stage(monkeypatch, stage, write_and_kill)
     try:
         with pytest.raises(Temporary):
             take(bucket, cluster="lost")
@@ -234,7 +242,12 @@ def test_killed_donor_fails_the_backup_and_leaves_nothing_after_the_next_one(ori
         original.wait()
     assert not leftovers(bucket, "lost")
     monkeypatch.setattr(recorder.Recorder, "_change_stage", change_stage)
-    take(bucket)  # After a crash, the server frees its archived redo log only when the next clone runs.
+    take(bucket)
+    archived = list((original.folder / "data").glob("#ib_archive/log_group_*"))
+    for folder in archived:
+        shutil.rmtree(folder)
+    assert bool(archived) == ("#ib_archive/log_group_*" in capsys.readouterr().err) == (stage != Stage.FILE_COPY)
+    take(bucket)
     eventually(lambda: donor_is_free(original), "the archived redo to be freed", 30)
 
 
