@@ -57,8 +57,12 @@ def fault_arguments(kube: Kube, cluster: str) -> tuple[FaultContext, Target]:
 
 
 @pytest.fixture
-def servers(real: Real, drained_node: str, nodes: list[str], cluster: str) -> Iterator[str]:
+def servers(
+    real: Real, drained_node: str, nodes: list[str], cluster: str, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[str]:
     """Create three server pods, with the first on the node to drain and the others elsewhere."""
+    # The pods do not run MySQL, so skip the check of the group that precedes a server's eviction.
+    monkeypatch.setattr("steps.node_drain_drill.fault.reason_to_keep", lambda *_: "")
     term = {"labelSelector": {"matchLabels": {"app": cluster}}, "topologyKey": "kubernetes.io/hostname"}
     apart = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]}
     spec = pod_spec(cluster, end=1, empty_dir=True, affinity={"podAntiAffinity": apart})
@@ -66,8 +70,10 @@ def servers(real: Real, drained_node: str, nodes: list[str], cluster: str) -> It
     real.apply(workload("StatefulSet", cluster, NAMESPACE, spec, labels=labels))
     real.running(NAMESPACE, cluster, 1)
     with real.allow_nodes(nodes[1:], cluster):
+        real.kubectl("cordon", drained_node)  # With only two nodes, a second pod could be placed there.
         real.kubectl("scale", "statefulset", cluster, "-n", NAMESPACE, "--replicas=3")
         real.running(NAMESPACE, cluster, 3)
+        real.kubectl("uncordon", drained_node)
     yield cluster
     real.kubectl("delete", "statefulset", cluster, "-n", NAMESPACE)
     real.kubectl("delete", "pods", "-l", f"app={cluster}", "-n", NAMESPACE, "--force", "--grace-period=0")
