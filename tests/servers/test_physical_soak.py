@@ -282,11 +282,24 @@ def test_exit_handler_and_second_backup_do_not_end_a_running_backup(original, bu
     assert take(bucket).physical
 
 
-@pytest.mark.skipif(not os.environ.get("TIPHYS_RELEASED"), reason="TIPHYS_RELEASED names no old checkouts")
-def test_earlier_releases_neither_choose_nor_prune_finished_or_running_backups(original, bucket, monkeypatch):
+@pytest.fixture
+def releases(tmp_path):
+    """Folders with the steps of the two commits that were released as 0.1.0."""
+    folders = [tmp_path / commit for commit in ("777ac35", "533b8b3")]
+    for folder in folders:
+        command = ["git", "archive", folder.name, "steps"]
+        archive = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
+        if archive.returncode:
+            pytest.skip(f"this checkout does not have the commit {folder.name}")
+        folder.mkdir()
+        subprocess.run(["tar", "-x"], input=archive.stdout, cwd=folder, check=True)
+    return [str(folder) for folder in folders]
+
+
+def test_earlier_releases_neither_choose_nor_prune_finished_or_running_backups(original, bucket, releases, monkeypatch):
     def run_releases():
         before = bucket.keys("backups/released-")
-        for checkout in os.environ["TIPHYS_RELEASED"].split(":"):
+        for checkout in releases:
             environment = {**os.environ, **s3_environment(bucket), "PYTHONPATH": checkout}
             command = [sys.executable, "-B", "-c", RELEASED_CODE]
             result = subprocess.run(command, env=environment, cwd=checkout, capture_output=True, text=True, check=False)
