@@ -100,7 +100,7 @@ class Ours:
         self._answer()
 
     def run(self) -> dict[str, float]:
-        """Run the backup, and return its duration, peak memory and CPU time."""
+        """Run the backup in the child process, and return its duration, peak memory and CPU time."""
         assert self.process.stdin is not None
         self.process.stdin.write(b"go\n")
         self.process.stdin.close()

@@ -67,7 +67,7 @@ def longest_lag(cluster: Archived, writing: Future[None]) -> float:
 @click.option("--transactions", default=30_000, help="Number of transactions per round.")
 @click.option("--rounds", default=3, help="Number of rounds with and without the archiver.")
 def main(transactions: int, rounds: int) -> None:
-    """Measure throughput with and without the archiver, and then the lag."""
+    """Measure write throughput with and without the binlog archiver, and then the archive's lag."""
     with (
         tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name,
         mysql_group(Path(name), [test_address(84, number) for number in (11, 12, 13)]) as servers,

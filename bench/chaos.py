@@ -127,7 +127,7 @@ class Bench:
             try:
                 return self._round(result, drill, share * self.durations[drill.name], rng)
             except TooLate as late:
-                # The drill ended before it was disrupted, so base the next attempt on this shorter duration.
+                # The drill ended before it was disrupted, so use its actual duration to time the next attempt.
                 self.durations[drill.name] = late.took
         result.failures.append(f"the drill finished before the chosen time in all {TRIES} attempts")
         return result

@@ -116,7 +116,7 @@ def read(made: Run, outputs: Mapping[str, str]) -> None:
 
 
 def perform(platform: Platform, kind: str, number: int) -> Run:
-    """Wait until the cluster is healthy, perform one run, and return its result."""
+    """Wait until the cluster is healthy, run one rolling restart or primary switch, and return the result."""
     template, parameters = KINDS[kind]
     run = Run(kind, number, commit=commit())
     try:

@@ -182,7 +182,7 @@ def empty(kube: Kube, kubelet: Kubelet, pods: int, behind: int, groups: int, *, 
 
 
 def fill(kube: Kube, pods: int, behind: int, groups: int) -> None:
-    """Create both nodes, and schedule all pods on the node that will be drained."""
+    """Create two nodes, and schedule all pods on the node that will be drained."""
     for node in (DRAINED, SPARE):
         labels = {"kubernetes.io/hostname": node}
         spec = {"unschedulable": True} if node == SPARE else {}
@@ -206,7 +206,7 @@ def fill(kube: Kube, pods: int, behind: int, groups: int) -> None:
 
 
 def filled(kube: Kube, pods: int) -> bool:
-    """Return whether all pods are Ready on the node and every budget allows a disruption."""
+    """Return whether all pods are Ready on the node to be drained, and every PodDisruptionBudget allows an eviction."""
     ready = [
         pod
         for pod in pods_on(kube, DRAINED)

@@ -89,7 +89,7 @@ def timed(side: Callable[[Platform, str], None], platform: Platform, cluster: st
 )
 @click.option("--rounds", default=1, help="Number of times that each method runs.")
 def main(rows: int, against: tuple[str, ...], rounds: int) -> None:
-    """Time each method, and print the ratios of the medians."""
+    """Time each restore method, and print the ratios of the median times."""
     platform = start()
     try:
         platform.succeeds("deploy-cluster", cluster=SOURCE, servers=1, routers=0)

@@ -134,7 +134,7 @@ def copy_orders(source: Server, name: str) -> None:
 @click.option("--tables", default=0, help="Number of additional empty tables.")
 @click.option("--physical-only", is_flag=True, help="Skip the dump and the native clone. This needs half the disk.")
 def main(megabytes: int, copies: int, tables: int, physical_only: bool) -> None:
-    """Measure both kinds of backup and restore, and a native clone."""
+    """Measure the backup and restore of a dump and of a physical backup, and also a native clone."""
     results: dict[str, Any] = defaultdict(dict)
     settings = CLONING + f"innodb_buffer_pool_size={max(128, min(megabytes, 1024))}M\n"
     with (

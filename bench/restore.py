@@ -146,7 +146,7 @@ def timed(load: Callable[[], Any], servers: list[Server]) -> dict[str, float]:
 @click.option("--rounds", default=2, help="Number of times that each tool loads the data.")
 @click.option("--parallel", default=4, help="Number of connections for the restore.")
 def main(rows: int, rounds: int, parallel: int) -> None:
-    """Time each tool and print one JSON line."""
+    """Time each restore tool and print one JSON line."""
     with tempfile.TemporaryDirectory(prefix="tiphys-bench-") as name:
         folder = Path(name)
         with mysql_group(folder, ADDRESSES) as servers, s3_server(folder) as bucket:

@@ -21,7 +21,7 @@ def seconds(command: list[str]) -> float:
 
 
 def main() -> None:
-    """Run both commands alternately and print one JSON line."""
+    """Time `step --help` and a bare Python interpreter alternately, and print one JSON line."""
     step, bare = [step_program(), "--help"], [sys.executable, "-c", "pass"]
     seconds(step), seconds(bare)
     pairs = [(seconds(step), seconds(bare)) for _ in range(TIMES)]

@@ -88,7 +88,7 @@ class Nothing(Crash):
         """Inject no fault."""
 
     def detection_timeout(self, target: Target) -> float:
-        """Return a short timeout, because this fault has no effect that could be detected."""
+        """Return a short timeout for detecting the fault. The fault does nothing, so it will never be detected."""
         return 3.0
 
 

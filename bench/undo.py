@@ -60,7 +60,7 @@ def insert(cluster: Archived, table: str, ids: range) -> float:
 
 
 def age(cluster: Archived, pieces: int) -> None:
-    """Add single-transaction pieces (files) to the binlog archive."""
+    """Add files to the binlog archive, each containing one transaction."""
     cluster.catch_up()
     last = cluster.archive.extent().last
     cluster.commit(*(f"UPDATE bench.other SET customer = customer + 1 WHERE id = {n}" for n in range(pieces)))
@@ -131,7 +131,7 @@ def with_clients(cluster: Archived, rows: int) -> dict[str, Any]:
 @click.option("--rows", type=click.IntRange(1000), default=200_000, help="Number of rows to delete and restore.")
 @click.option("--members", type=click.IntRange(1, 3), default=1, help="Servers in the group.")
 def main(rows: int, members: int) -> None:
-    """Run the three undo benchmarks and print the results."""
+    """Run the `undo-transaction` benchmarks and print the results."""
     addresses = [test_address(95, 11 + number) for number in range(members)]
     with (
         tempfile.TemporaryDirectory() as folder,

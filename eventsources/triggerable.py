@@ -43,7 +43,7 @@ LOSSES = frozenset({"delete-emptydir-data", "force", "empty-dir", "unmanaged"})
 
 WITHHELD: dict[str, frozenset[str]] = {
     # With these `backup` parameters, a webhook caller could create an empty backup or back up a diverged member.
-    # As the newest backup, an empty or diverged one would be restored as `latest` and kept by pruning.
+    # An empty or diverged backup would then be the newest, so `latest` would select it and pruning would keep it.
     "backup": frozenset({"include", "exclude", "allow-diverged"}),
     # `mycnf` accepts any server option, including options that write arbitrary files or disable authentication.
     # A caller that can start drills must not also be able to change the cluster's drill, approval or backup settings.
@@ -75,7 +75,7 @@ WITHHELD: dict[str, frozenset[str]] = {
     "set-topology": frozenset({"accept"}),
     "switch-primary": APPLICATION,
     # Only a manual run may accept an irreversible change, such as a new release series or a downgrade.
-    # Only a manual run may skip the backup or confirm that no GitOps sync will revert the version.
+    # Only a manual run may skip the pre-upgrade backup, or confirm that GitOps will not revert the upgrade.
     "upgrade-cluster": frozenset({"accept", "backup-max-age", "allow-outage", "sync-paused"}),
 }
 """Parameters that only manual runs may set, by template. Webhook runs use their defaults."""

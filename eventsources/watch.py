@@ -17,7 +17,8 @@ EVENT = "servers"
 
 def build() -> dict[str, Any]:
     servers = {
-        # An empty namespace means all namespaces. Each installer replaces this value with the installation's namespace.
+        # Set a namespace explicitly, because an empty value would watch all namespaces.
+        # Each installer replaces "tiphys" with the namespace of the installation.
         "namespace": "tiphys",
         "group": "",
         "version": "v1",

@@ -57,7 +57,7 @@ def _trigger(event: str, template: str) -> dict[str, Any]:
         "metadata": {"name": f"{template}-", "labels": {"tiphys.dev/trigger": "calendar"}},
         "spec": {"workflowTemplateRef": {"name": template}},
     }
-    # This parameter has no default, so an event with an invalid timestamp does not start a run.
+    # The run's name suffix has no default, so an event with an invalid timestamp does not start a run.
     name_parameter = {
         "src": {"dependencyName": event, "dataKey": "occasion"},
         "dest": "metadata.name",

@@ -75,7 +75,7 @@ class StepOption(click.Option):
             typed, value = value, describe(self).normalize(value)
             if self.name == "cluster" and typed != value:
                 # Reject a cluster name with surrounding whitespace, because Argo has already named a mutex after it.
-                # If the name were trimmed here, that mutex would not block other runs on the same cluster.
+                # A mutex with the untrimmed name would not block other runs on the same cluster.
                 raise click.BadParameter(
                     f"{typed[:60]!r} has leading or trailing whitespace. Use {value[:60]!r}", ctx, self
                 )

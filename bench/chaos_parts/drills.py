@@ -24,7 +24,7 @@ DRAINS: dict[str, dict[str, object]] = {
 OUTAGES = ("quorum-loss", "full-outage")
 """Faults that cause a loss of quorum. They run only if requested by name."""
 FIRST = ("freeze", "switchover", "router-kill", "restart-container", "partition", "crash", "delete-pod")
-"""The faults that the benchmark runs before all others, in order. Any that the template lacks are skipped."""
+"""The faults that the benchmark runs before all others, in order. Any that `failover-drill` lacks are skipped."""
 
 
 @dataclass(frozen=True)

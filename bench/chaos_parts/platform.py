@@ -65,7 +65,7 @@ class Platform:
         return str(self.kube.create("workflows", body)["metadata"]["name"])
 
     def workflow(self, name: str) -> Object:
-        """Return a run, retrying while the API server is briefly unreachable."""
+        """Return a run's Workflow object, retrying while the API server is briefly unreachable."""
         for _ in range(100):
             try:
                 return self.kube.get("workflows", name)

@@ -87,7 +87,7 @@ def hold_down(platform: Platform, part: str, seconds: float) -> int:
 
 
 def of_platform(home: Path) -> list[Process]:
-    """Return the running processes that have the platform's marker variable."""
+    """Return the local platform's running processes, identified by a marker variable in their environment."""
     found = []
     for name in os.listdir("/proc"):
         if not name.isdigit() or not _ours(home, int(name)):

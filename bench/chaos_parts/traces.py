@@ -27,7 +27,7 @@ LASTING = (
 )
 """Permanent annotations on clusters and templates. They are not reported as leftovers of a drill."""
 MAY_NAME_IT = ("events", "workflows", "workflowtaskresults")
-"""Resource kinds that record history, and may therefore still refer to a drill after it has ended."""
+"""Resource kinds that record past activity, and may therefore still refer to a drill after it has ended."""
 TAIL = 60_000
 """Number of characters saved from the end of each log when a round fails."""
 

@@ -81,7 +81,7 @@ def dispatch_alerts(namespace: str, workflow: str, alerts: str, omitted: int = 0
 
 
 def _take_over_waiting_runs(kube: Kube, workflow: str, progress: _Progress) -> bool:
-    """Dispatch the alerts of the other runs that are waiting for the mutex, then delete those runs.
+    """Take over the `dispatch-alerts` runs that are waiting for the mutex: dispatch their alerts, then delete them.
 
     Return whether any run was taken over.
     """
@@ -121,7 +121,7 @@ def _dispatch(kube: Kube, alerts: Sequence[Alert], progress: _Progress) -> None:
     for why, group in ignored.items():
         progress.ignored += sum(alert.count for alert in group)
         log("alerts-ignored", why=why, alerts=describe(group))
-    # Start incident reports first, because another runbook may destroy the evidence.
+    # Start incident reports before any other runbook, which might destroy the evidence of the failure.
     for (name, action), group in sorted(groups.items(), key=lambda item: item[0][1].runbook != REPORT):
         if not _start(kube, clusters[name], action, group, settings.quiet, progress) and action.runbook != REPORT:
             _start(kube, clusters[name], Action(REPORT), group, settings.quiet, progress)

@@ -71,8 +71,8 @@ class Failure:
 @step(NAME)
 @option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the pod.")
 @option("--pod", required=True, type=OBJECT_NAME, help="Name of the server's pod.")
-@option("--change", required=True, type=click.Choice(list(CHANGES)), help="Change that was observed.")
-@option("--at", type=TIMESTAMP, help="Time of the change, or the pod's deletionTimestamp. The default is now.")
+@option("--change", required=True, type=click.Choice(list(CHANGES)), help="Observed change in the pod's state.")
+@option("--at", type=TIMESTAMP, help="Time of the pod's state change, or its deletionTimestamp. The default is now.")
 @option(
     "--grace-seconds",
     type=click.IntRange(0),

@@ -99,7 +99,7 @@ def read_incident(kube: Kube, key: str) -> Incident:
 
 
 def start_once(kube: Kube, request: Request, is_new: Callable[[Incident], bool], *, extend: bool = False) -> str:
-    """Start a run unless the event belongs to the recorded incident. Return the new run's name, or an empty string.
+    """Start a run unless the event is part of an earlier incident. Return the new run's name, or an empty string.
 
     Args:
         is_new: Function that receives a recorded incident and returns whether the event is a separate incident.

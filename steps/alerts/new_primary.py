@@ -58,7 +58,7 @@ def _report_change(kube: Kube, cluster: Object, primary: str) -> str:
         previous, at, uid, report = str(seen["pod"]), parse_time(seen["at"]), seen["uid"], seen["report"]
     except (KeyError, TypeError, ValueError):
         return ""
-    # Ignore the annotation if its UID is not this cluster's, which means that it was copied from another cluster.
+    # Ignore a `SEEN_PRIMARY` annotation that was copied from another cluster. Such a copy has a different UID.
     if previous == primary or at is None or uid != cluster["metadata"]["uid"]:
         return ""
     name, now = cluster["metadata"]["name"], datetime.now(UTC)

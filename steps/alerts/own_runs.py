@@ -73,7 +73,7 @@ def active_run(
             started, finished = (parse_time(node.get(key) or "") for key in ("startedAt", "finishedAt"))
             if finished is None and is_over(run):
                 finished = parse_time(run["status"].get("finishedAt") or "") or started
-            # The end time needs no tolerance, because a step that stops a server waits until the server is back.
+            # `MARGIN` is not added to the step's finish time, because a step that stops a server waits for its return.
             if started and started - MARGIN <= end and (finished is None or start < finished):
                 return name_of(run)
     return ""

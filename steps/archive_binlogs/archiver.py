@@ -41,7 +41,10 @@ CATCH_UP_SHARE = 0.1
 The interval is short because the switch itself has already delayed archiving.
 """
 AVOID_SECONDS = 600.0
-"""How long the archiver prefers any other member, even the primary, to one that disconnected or lagged."""
+"""How long the archiver avoids streaming from a member that disconnected or lagged.
+
+During this time, every other member is preferred, including the primary.
+"""
 GAP_SECONDS = 180.0
 """How long to wait for an unavailable server before recording a gap in the archive.
 
@@ -142,7 +145,10 @@ class Archiver:
         return choose_member(self._guard.eligible(online), self._last.known, self._failed) if online else None
 
     def _choose(self) -> tuple[MemberLog, MemberLog | None]:
-        """Return the member to follow and the primary to compare it with. Record purged transactions as a gap."""
+        """Return the member to stream from, and the primary to compare that member with.
+
+        Transactions that were purged before they could be archived are recorded as a gap in the archive.
+        """
         # Copy `monitor.whole` now, because the monitor thread may change it while the member is being checked.
         all_online = self._monitor.whole
         if (member := self._best_member()) is None:
@@ -163,7 +169,7 @@ class Archiver:
             piece = Piece(
                 number=self._last.number + 1,
                 known=self._last.known | lost,
-                # The commit times of the purged transactions are unknown, so use the earliest possible time.
+                # The purged transactions have unknown commit times, so assume that they date from the start of the gap.
                 newest=gap.after + timedelta.resolution,
                 gaps=(*self._last.gaps, gap),
             )
@@ -178,7 +184,10 @@ class Archiver:
         return current, primary
 
     def _follow(self, member: MemberLog, primary: MemberLog | None, should_stop: Callable[[], object]) -> None:
-        """Archive a member's transactions until another member is a better source or the group changes."""
+        """Archive a member's transactions until the archiver has to choose its source again.
+
+        That happens if another member becomes a better source, or if the group's membership or primary changes.
+        """
         self._source, seen = member.pod, self._monitor.online
         flush_at = time.monotonic() + self._max_lag * CATCH_UP_SHARE
         begun_at, stream = self._last.number, None
@@ -214,7 +223,7 @@ class Archiver:
             self._guard.avoid(member, self._monitor.online, error)
             raise
         except StepError as error:
-            # Blame the member only for connection and stream errors. All other errors come from S3.
+            # Mark the member as failed only after a connection or stream error. All other errors come from S3.
             if stream is None or isinstance(error, (SourceLost, CorruptBinlog)):
                 self._failed[member.pod] = time.monotonic()
             self._timeouts += isinstance(error, SourceSilent)

@@ -1,4 +1,7 @@
-"""Writes the bundles of a cluster's newest binlog history in a background thread of the archiver."""
+"""Combines small archived binlog files into bundles, in a background thread of the archiver.
+
+Only the cluster's newest binlog history is bundled.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,10 @@ BUNDLES_PER_ROUND = 10
 
 
 class Bundler:
-    """Writes the missing bundles of a binlog history. It starts with the newest, which most recoveries need."""
+    """Writes the missing bundles (combined copies of small archive files) of a binlog history.
+
+    The newest bundles are written first, because most recoveries need them.
+    """
 
     def __init__(self, archive: Archive) -> None:
         self.archive = archive
@@ -67,5 +73,5 @@ def bundling(bucket: Bucket, namespace: str, cluster: str) -> Iterator[None]:
         yield
     finally:
         ended.set()
-        # A short wait is enough. Each bundle is written in one request, so exiting cannot leave a partial bundle.
+        # Wait only briefly for the thread. A bundle is written in one request, so exiting cannot leave it partial.
         thread.join(timeout=5)

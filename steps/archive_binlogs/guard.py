@@ -22,7 +22,7 @@ RECHECK_SECONDS = 600.0
 
 
 class MemberUnchecked(Temporary):
-    """The archive could be compared neither with the member chosen for streaming nor with the primary."""
+    """Neither the member chosen for streaming nor the primary could be compared with the binlog archive."""
 
 
 class ForkGuard:

@@ -79,7 +79,8 @@ def open_history(
     known, newest = (gtids_of(start), start.begin) if start else (member.executed, member.time)
     if history.begun_by:
         history = replace(history, created=max(history.created, newest.replace(microsecond=0)))
-    # A backup newer than `start` can have the same GTIDs but different transactions, so compare it with the primary.
+    # A backup taken after the backup `start` can contain different transactions under the same GTIDs.
+    # Compare each later backup that has the same GTID set as `start` with the primary.
     # If a backup has transactions that are not archived yet, the archiver checks that backup later.
     passed = [backup for backup in takewhile(lambda backup: backup is not start, own) if gtids_of(backup) == known]
     if credentials and member.primary:
@@ -112,10 +113,10 @@ def end_history(archive: Archive, reason: str, logs: Sequence[MemberLog], creden
 
 
 def _times_after_fork(extent: Extent, logs: Sequence[MemberLog], credentials: Credentials) -> Iterator[datetime]:
-    """Yield upper bounds for the time at which the cluster diverged from its archive, based on the backups.
+    """Use the cluster's backups to yield upper bounds for the time at which it diverged from its binlog archive.
 
     In earlier Tiphys releases, the archiver did not detect divergence and kept reporting the archive as up to date.
-    Trusting such a status would make backups taken after the divergence look valid.
+    If the archiver's status were trusted, backups taken after the divergence would therefore look valid.
     """
     last, history = extent.last, extent.archive.history
     primary = next((member for member in logs if member.primary), None)

@@ -1,4 +1,4 @@
-"""Reads the binary log state of a group's members, and chooses the member to follow."""
+"""Reads the binary log state of a group's members, and chooses the member to stream from."""
 
 from __future__ import annotations
 
@@ -121,7 +121,7 @@ def group_view(logs: Sequence[MemberLog]) -> str:
 
 
 def choose_member(logs: Sequence[MemberLog], known: GtidSet, failed: Mapping[str, float]) -> MemberLog:
-    """Return the member to follow. Prefer members that still have all unarchived transactions, then secondaries.
+    """Return the member to stream from. Prefer members that still have all unarchived transactions, then secondaries.
 
     Args:
         logs: The binary log state of the ONLINE members. There must be at least one.

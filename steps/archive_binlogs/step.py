@@ -73,7 +73,7 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
             if not watch.reason_to_end():
                 time.sleep(SETUP_RETRY_SECONDS)
     # After SIGTERM, fail so that Argo restarts the archiver at once.
-    # If this step succeeded instead, archiving would pause until the next scheduled run, for up to a minute.
+    # After a successful exit, archiving would pause for up to a minute, until the next scheduled run.
     if terminated():
         raise Temporary(
             f"The archiver was stopped after {transactions} transactions. The next archiver will resume from there."

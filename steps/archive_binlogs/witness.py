@@ -31,7 +31,7 @@ class MemberDiffers(Temporary):
 
 
 class Witness:
-    """Verifies the transactions of one connection to a secondary against the primary's binary log.
+    """Verifies the transactions that are streamed from a secondary against the primary's binary log.
 
     If the primary cannot send its binary log, the transactions are accepted unchecked, because the secondary may have
     the only copy of them.
@@ -98,7 +98,7 @@ class Witness:
             if isinstance(item := next(self._items), Transaction):
                 self._times[item.gtid] = comparable_time(item)
             elif time.monotonic() > deadline:
-                # The transaction has not arrived in time. Ask the primary whether it has the transaction at all.
+                # The primary has not sent the transaction within `WAIT_SECONDS`, so check that its binary log has it.
                 logs = [
                     member for member in read_logs({primary.pod: primary.address}, self._credentials) if member.online
                 ]

@@ -116,7 +116,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
         writer = BackupWriter(bucket, prefix, bar.advance, cipher)
         try:
             if sealed:
-                # Reserve the name, because a cluster in another namespace may generate the same backup name.
+                # Reserve the backup's name, because a cluster in another namespace may generate the same name.
                 writer.claim(layout.INSTANCE_SQL)
             # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
             if cipher:

@@ -29,7 +29,10 @@ class MemoryBudget:
 
 
 def plan_memory(memory_mib: int, wanted: int) -> MemoryBudget:
-    """Return a memory budget for up to `wanted` connections. Raise BadParameters if no connection fits."""
+    """Return a memory budget for up to `wanted` connections.
+
+    Raises BadParameters if there is not enough memory for a single connection.
+    """
     free = memory_mib - FIXED_MIB
     readers = min(wanted, free * MIB // (READER_MIB * MIB + PART_COPIES * MIN_PART_BYTES))
     if readers < 1:

@@ -218,7 +218,7 @@ def _create_s3_secret(kube: Kube, obj: Object, settings: Settings) -> None:
 
 
 def _read_manifest(bucket: Bucket, name: str) -> Manifest | None:
-    """Return the manifest if an interrupted attempt already wrote it, otherwise None."""
+    """Return the backup's manifest if an interrupted attempt already wrote it, otherwise None."""
     try:
         return Manifest.parse(bucket.get(backup_prefix(name) + MANIFEST))
     except ObjectNotFound:

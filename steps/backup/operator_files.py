@@ -17,7 +17,7 @@ def bytes_written(bucket: Bucket, name: str) -> int:
     """Return the size of a dump in the bucket, including the parts of uploads in progress."""
     parts = 0
     for upload in list_uploads(bucket, backup_prefix(name)):
-        # Listing the parts fails if the upload has just completed. Its size is then counted with the objects below.
+        # Listing the parts fails if the upload has just completed. The finished object is then counted instead.
         with suppress(StepError), translate_errors(f"list parts of {upload.key}", bucket.name):
             pages = bucket.client.get_paginator("list_parts").paginate(
                 Bucket=bucket.name, Key=bucket.full_key(upload.key), UploadId=upload.id
@@ -34,8 +34,8 @@ def is_finished(bucket: Bucket, name: str) -> bool:
 def remove_files(bucket: Bucket, name: str) -> int:
     """Delete the files of an unfinished dump, and return the number deleted.
 
-    This cannot delete files that a retry of the operator's Job writes, because MySQL Shell does not start a dump until
-    the folder is empty.
+    This is safe even if the operator's Job is being retried, because MySQL Shell does not start a new dump until the
+    folder is empty.
     """
     keys, uploads = bucket.keys(backup_prefix(name)), list_uploads(bucket, backup_prefix(name))
     for upload in uploads:
@@ -59,7 +59,7 @@ def remove_unfinished(bucket: Bucket, name: str) -> str:
 
 def leave_finished(bucket: Bucket, name: str) -> str:
     """Keep a dump that the operator finished, and return a message with its location."""
-    # Remove the marker object, or prune-backups would treat the dump as an abandoned backup and delete it.
+    # Remove the marker that flags the dump as unfinished. Otherwise prune-backups would delete the dump as abandoned.
     bucket.delete(f"{OPERATOR_REQUESTS}/{name}")
     sizes = bucket.keys(backup_prefix(name)).values()
     log("dump-kept", backup=name, files=len(sizes), bytes=sum(sizes))

@@ -95,7 +95,7 @@ def wait_for_completion(kube: Kube, bucket: Bucket, name: str, patience: Timeout
                 f"MySQLBackup {name} wrote nothing for {patience.stall:.0f} s ({written} bytes so far), so it was "
                 "deleted. Check the Job's log, and that the source server is responding."
             )
-    raise AssertionError("polling without a deadline does not end")
+    raise AssertionError("unreachable: the polling loop has no deadline")
 
 
 class _JobRetry:

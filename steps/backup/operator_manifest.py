@@ -138,7 +138,7 @@ def replace_event_status(text: str, event: str, clause: str) -> str:
     """
     before, begin, rest = text.partition(f"-- begin event {event}\n")
     block, end, after = rest.partition(f"-- end event {event}\n")
-    # Replace only the first match, because later matches would be in the event's comment or body.
+    # Replace only the first DISABLE ON REPLICA clause. Later matches would be in the event's comment or body.
     block = re.sub(_ON_REPLICA, rf" ON COMPLETION\1 PRESERVE {clause}", block, count=1)
     return before + begin + block + end + after
 
@@ -175,7 +175,7 @@ def read_back(source: Source, name: str, size: int) -> tuple[File, bytes]:
     stored = _HashingStream(stream)
     try:
         if is_chunk:
-            # Limit the size of the output, because a few compressed bytes can expand to gigabytes.
+            # Limit the decompressed size, because a few compressed bytes can expand to gigabytes.
             decompressor = zstandard.ZstdDecompressor(max_window_size=1 << 27)
             reader = decompressor.stream_reader(cast(IO[bytes], stored), read_across_frames=True, closefd=False)
             while text := reader.read(READ_BYTES):

@@ -103,7 +103,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
         raise Temporary(taken) from error
     try:
         # A dump from another namespace may have reserved the same backup name with a different placeholder file.
-        # Two such reservations would both succeed, so check that this backup's placeholder is alone in the folder.
+        # To detect such a name collision, check that this backup's placeholder is the only file in the folder.
         if len(bucket.keys(prefix)) > 1:
             raise Temporary(taken)
         writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps({NAMESPACE_FIELD: options.namespace}))

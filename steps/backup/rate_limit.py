@@ -20,12 +20,12 @@ class RateLimiter:
         self._lock = Lock()
 
     def acquire(self, amount: int) -> None:
-        """Account for `amount` bytes, and sleep until the rate allows them."""
+        """Charge `amount` bytes against the rate limit, and sleep for as long as the limit requires."""
         if self.rate and (wait := self.reserve(amount, time.monotonic())) > 0:
             time.sleep(wait)
 
     def reserve(self, amount: int, now: float) -> float:
-        """Account for `amount` bytes at time `now`, and return the number of seconds to wait."""
+        """Charge `amount` bytes against the rate limit at time `now`, and return the number of seconds to wait."""
         with self._lock:
             self._free = max(self._free, now - self.burst) + amount / self.rate
             return self._free - now

@@ -41,7 +41,7 @@ def release_donor(namespace: str, cluster: str) -> ReleaseDonorOutputs:
 def release(address: str, credentials: Credentials, pod: str) -> bool:
     """End an abandoned clone session on one server. Return whether there was one."""
     with session(address, SERVER_PORT, credentials, what=pod) as connection:
-        # Keep polling, because a backup whose node was lost looks active until its monitoring session times out.
+        # If a backup's node was lost, the backup looks active until its monitoring session times out, so keep polling.
         for _ in poll(MONITOR_TIMEOUT_SECONDS + 10, interval=0.5):
             if abandoned := abandoned_session(connection):
                 end_session(connection, abandoned, pod)

@@ -236,7 +236,7 @@ def _lock_instance(control: Any, timeout: float, what: str) -> None:
         try:
             query(control, "LOCK INSTANCE FOR BACKUP")
             # Restore the long lock timeout, because later reads on this connection may wait for a client's LOCK TABLES.
-            # This connection has to read table rows to detect the time zone of stored generated columns.
+            # The `control` connection later reads table rows, to detect the time zone of stored generated columns.
             query(control, f"SET SESSION lock_wait_timeout = {LOCK_TIMEOUT_SECONDS}")
             return
         except mysql.connector.Error as error:

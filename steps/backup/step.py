@@ -288,7 +288,7 @@ def back_up(
         cluster_spec=cluster_spec,
     )
     with (
-        # Hold a lease, or prune-backups would delete this backup as abandoned if it wrote nothing for a day.
+        # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.
         read_lease(bucket, name),
         take_snapshot(
             source.address, SERVER_PORT, credentials, budget.readers, what=source.pod, lock_timeout=lock_timeout

@@ -87,7 +87,7 @@ def serve_backup(backup: str, host: str, port: int) -> None:
             for _ in poll(math.inf, interval=0.5):
                 if change := donor.sent - bar.done:
                     bar.advance(change)
-                # Keep serving until the recipient disconnects, so that it receives the result of the clone.
+                # Keep serving until the clone's recipient disconnects, so that it learns whether the clone succeeded.
                 # Also keep serving after a temporary S3 failure, because the recipient reconnects and resumes.
                 if not donor.links and not isinstance(donor.failure, Temporary):
                     donor.check()

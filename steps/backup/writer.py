@@ -184,7 +184,7 @@ class _ChunkStream:
         return self.index.length
 
     def end_row(self, block: Block) -> Block:
-        """Write the start of `block` up to the end of the current row, and return the remainder.
+        """Complete a partly written row with the first bytes of `block`, and return the rest of the block.
 
         Afterwards, `whole` is true if the row is complete.
         """

@@ -65,7 +65,7 @@ class Archive:
         return f"{FOLDER}/{self.history.name}/"
 
     def key_prefix(self, kind: str, number: int) -> str:
-        """Return the prefix of a binlog piece's key in the folder `kind`. The keys of earlier pieces sort before it."""
+        """Return the start of a binlog piece's S3 key in the folder `kind`. Keys sort in the order of piece numbers."""
         return f"{self.prefix}{kind}/{_path(number)}"
 
     def manifest_key(self, number: int) -> str:
@@ -102,7 +102,7 @@ class Archive:
             return
         last = self.extent().last
         if last.file:
-            # Ignore a missing or inaccessible file, because it must not stop the archiving of later transactions.
+            # Skip copying the newest binlog file if it is missing or inaccessible, so that archiving can continue.
             with suppress(ObjectNotFound, ObjectArchived):
                 _copy_to_prefix(bucket, last.file)
         _copy_to_prefix(bucket, self.manifest_key(last.number))
@@ -141,7 +141,7 @@ class Archive:
                 last = self.piece(self.last_number(max(start, status.piece if status else 0)))
                 first, damage = self.first_readable(start, last.number)
             except DamagedArchive as error:
-                # The error may mean that a concurrent prune run has deleted the manifest.
+                # A manifest may be missing only because a concurrent prune run has just deleted it.
                 # If pruning has moved the start of the archive, retry instead of failing.
                 if self.start().piece == start:
                     raise DamagedArchive(
@@ -174,7 +174,7 @@ class Archive:
         """Return the number of the newest binlog piece. `at_least` is the number of a piece that is known to exist."""
         prefix = f"{self.prefix}pieces/"
         # Once a binlog history has moved under the bucket's key prefix, later writes outside the prefix are ignored.
-        # The listing therefore covers only the location (prefixed or unprefixed) that contains history.json.
+        # List manifests only in the location that contains history.json, whether under the key prefix or outside it.
         layer = self.bucket.holder(self.prefix + HISTORY)
         # Start listing at piece `at_least`. In a versioned bucket, listing the delete markers of pruned pieces is slow.
         page = list_page(layer, prefix, self.manifest_key(at_least), _RECENT_PIECES)
@@ -263,9 +263,10 @@ def archives_of(bucket: Bucket, namespace: str, cluster: str, damage: list[str] 
         try:
             found.append(read_archive(bucket, f"{prefix}{folder}/"))
         except ObjectNotFound:
-            pass  # Skip a history that is being created or deleted.
+            pass  # Skip a binlog history that is being created or deleted.
         except DamagedArchive as error:
-            # Skip a damaged history only if a newer one exists. A history's folder name begins with its creation time.
+            # Skip a damaged binlog history only if a newer history exists.
+            # Their ages are compared by folder name, which begins with the creation time.
             if not any(newer.history.id[:_TIME_LENGTH] > folder[:_TIME_LENGTH] for newer in found):
                 raise
             if damage is not None:
@@ -304,7 +305,7 @@ def is_piece_key(key: str) -> bool:
 
 
 def piece_number(key: str) -> int:
-    """Return the binlog piece number in the key of a manifest or file."""
+    """Extract a binlog piece's number from the S3 key of its manifest or file."""
     *_, folder, name = key.split("/")
     return int(folder) * _PIECES_PER_FOLDER + int(name[:3])
 

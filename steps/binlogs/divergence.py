@@ -102,7 +102,7 @@ def compare(
     skipped: Mapping[str, str],
     group: str,
 ) -> MemberComparison:
-    """Compare the commits and test rows that were read from each pod.
+    """Compare the members' recent commits, and the test rows that drills left on each member.
 
     `skipped` has the reason for each pod that was not read, and `group` is the group's UUID.
     """

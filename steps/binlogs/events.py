@@ -148,7 +148,8 @@ class BinlogReader:
             remaining -= length
             if remaining < 0:
                 raise CorruptBinlog("a transaction is longer than its GTID event specifies")
-            # Reject a format description inside a transaction. It may be a damaged event and could turn off checksums.
+            # Reject a format description event inside a transaction.
+            # A damaged event can look like a format description, and accepting it could turn off checksum verification.
             if event.type == FORMAT_DESCRIPTION:
                 raise CorruptBinlog("a transaction contains a format description event")
             yield event
@@ -268,5 +269,5 @@ def _tagged_gtid(data: bytes) -> tuple[Gtid, int, int]:
             source, at = f"{source}:{data[at : at + length].decode()}".rstrip(":"), at + length
         else:
             fields[field] = integer()
-    number = fields[number_field] >> 1  # The lowest bit is the sign, so shift it out.
+    number = fields[number_field] >> 1  # Drop the lowest bit, which encodes the sign of the transaction number.
     return Gtid(source, number), fields.get(original_field) or fields[immediate_field], fields[length_field]

@@ -111,7 +111,7 @@ class _OutputLog:
         self._source, self._description = "", b""
 
     def continue_from(self, source: str, reader: BinlogReader) -> list[Event]:
-        """Return the events that start a new log file if `source` is not the current binlog file, or an empty list.
+        """Return the events that start a new log file, or an empty list if `source` is already the current binlog file.
 
         A new file is needed because each binlog file has its own logical clock. The replica uses that clock to apply
         transactions in parallel.

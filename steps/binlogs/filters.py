@@ -28,7 +28,7 @@ def ignored_tables(exclude: Iterable[str]) -> list[str]:
     for text in exclude:
         globs += [f"{schema}.{table or '*'}" for schema, table in NamePattern(text).readings]
         # In an exclude pattern, `*` can match the dot in `schema.table`, but replication filters need an explicit dot.
-        # So for each `*` in the exclude pattern, also add a variant in which that `*` is replaced by `*.*`.
+        # For each `*` in the exclude pattern, also add a variant in which that `*` is replaced by `*.*`.
         globs += [
             f"{text[: star.end()]}.{text[star.start() :]}" for star in re.finditer(r"\*", text) if "`" not in text
         ]

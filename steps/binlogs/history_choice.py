@@ -16,7 +16,9 @@ from steps.mysql.gtid import GtidSet
 def choose_history(
     archives: Sequence[Archive], backups: Sequence[Backup], until: datetime | None, named: GtidSet
 ) -> Extent:
-    """Return the binlog history that contains the recovery target, preferring the newest that has a backup.
+    """Return the binlog history that contains the recovery target.
+
+    If several histories contain the target, the newest one that has a backup is preferred.
 
     Args:
         archives: The histories of one cluster name, newest first.

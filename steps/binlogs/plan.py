@@ -62,7 +62,7 @@ class RecoveryTarget:
 
     @property
     def named(self) -> GtidSet:
-        """All transactions that the recovery target refers to."""
+        """The GTIDs that the user specified: the transactions to skip and the transaction to stop at."""
         return self.skip | GtidSet.of(filter(None, [self.gtid]))
 
     @property
@@ -222,7 +222,7 @@ def _check_coverage(extent: Extent, newest: Backup, target: RecoveryTarget) -> N
 
 
 def _commits(archive: Archive, piece: Piece, keyring: Keyring | None) -> Iterator[Commit]:
-    # If the piece has only one transaction, take it from the manifest instead of reading a possibly huge file.
+    # If a binlog piece has only one transaction, read its commit time from the manifest. The file may be huge.
     if len(piece.gtids) == 1 and piece.last_commit:
         yield Commit(next(iter(piece.gtids)), piece.last_commit)
     elif piece.file:

@@ -91,6 +91,7 @@ def _from_first_wanted(archive: Archive, numbers: range, wanted: GtidSet) -> ran
         return numbers
     first = bisect_left(numbers, True, lo=1, key=reached)
     if first == len(numbers) or archive.piece(numbers[first]).before & wanted:
-        # Start one binlog piece earlier. If that piece's manifest is damaged, the caller must get the error.
+        # The binary search may have passed over a damaged manifest.
+        # Include the preceding binlog piece, so that the caller gets the error when it reads that manifest.
         first -= 1
     return numbers[first:]

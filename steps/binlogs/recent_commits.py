@@ -91,7 +91,7 @@ def latest(gtids: GtidSet, number: int) -> GtidSet:
 
 
 def _in_recent_files(connection: Any, gtids: GtidSet) -> GtidSet:
-    """Return the subset of `gtids` that is in recent binary log files. Only a limited number of files is searched."""
+    """Return the subset of `gtids` that is in the member's newest binary log files. Older files are not searched."""
     older, size = gtids, 0
     for name, file_size, *_ in query(connection, "SHOW BINARY LOGS")[: -SEARCH_FILES - 1 : -1]:
         if not older or size >= SEARCH_BYTES:

@@ -118,7 +118,7 @@ def _channel(host: str, credentials: Credentials, source: SourceServer) -> Itera
             _start_channel(connection, source)
         yield
     except BaseException:
-        # Ignore a failed cleanup, because the next attempt removes the channel before it starts.
+        # Ignore a failure to remove the replication channel, because the next replay attempt starts by removing it.
         with suppress(StepError), connect() as connection:
             remove_channel(connection)
         raise
@@ -183,7 +183,7 @@ def _check_applier(connection: Any) -> None:
     ) + _status(connection, "applier_status_by_coordinator", f"0, {columns}, processing_transaction")
     failures = [row[1:] for row in errors if row[1] and row[1] != _AFTER_OTHER_WORKER]
     number, message, gtid = failures[0] if failures else (0, "its channel was stopped", "")
-    message = re.sub(r"(?is)(IDENTIFIED )(?:WITH|BY).*", r"\1...", message)  # Redact password hashes in the quoted SQL.
+    message = re.sub(r"(?is)(IDENTIFIED )(?:WITH|BY).*", r"\1...", message)  # Redact password hashes from the error.
     if not number or number in _INTERRUPTED:
         raise Temporary(f"The primary stopped applying the archive: {message}")
     raise TransactionRefused(gtid, number, message)

@@ -184,7 +184,7 @@ def _width(code: int, metadata: Iterator[int]) -> Width:
         return Width(prefix=next(metadata))
     if code in _TEMPORAL_BYTES:
         return Width(_TEMPORAL_BYTES[code] + (next(metadata) + 1) // 2)
-    if code == _TYPED_ARRAY:  # This is the hidden column of a multi-valued index. Its values are stored as JSON.
+    if code == _TYPED_ARRAY:  # A typed array is the hidden column of a multi-valued index, and is stored as JSON.
         if (element := next(metadata)) == _VARCHAR:
             list(islice(metadata, 3))
         else:
@@ -201,7 +201,8 @@ def _width(code: int, metadata: Iterator[int]) -> Width:
         return Width(sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in (first - second, second)))
     if first in (_ENUM, _SET):
         return Width(second)
-    # For a CHAR column over 255 bytes, the metadata byte `first` is not `_STRING`, and the length prefix has 2 bytes.
+    # A CHAR column longer than 255 bytes has a 2-byte length prefix.
+    # Such a column is recognized by its first metadata byte, which differs from `_STRING`.
     return Width(prefix=1 if first == _STRING else 2)
 
 

@@ -114,7 +114,7 @@ class _Session(BaseRequestHandler):
         return True
 
     def _answer(self, sql: str) -> list[bytes]:
-        """Answer the queries that the receiver thread of MySQL 9.7 was observed to send."""
+        """Answer a query from a replica's receiver thread. Only the queries observed with MySQL 9.7 are supported."""
         if sql.upper().startswith("SET "):
             return [_OK]
         values = {

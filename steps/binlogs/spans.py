@@ -14,7 +14,10 @@ from steps.mysql.gtid import GtidSet
 
 @dataclass(frozen=True)
 class Span:
-    """The period that can be recovered from one backup and the archive. `gap` is set if a gap ends it early."""
+    """The period that can be recovered from one backup and the binlog archive.
+
+    `gap` is set if a gap in the archive ends the period early.
+    """
 
     begin: datetime
     end: datetime
@@ -64,7 +67,8 @@ def span_of(backup: Backup, extent: Extent) -> Span | None:
     if not (is_confirmed(backup, extent) or in_backup.contains(extent.last.known)):
         return None
     gap = next((gap for gap in extent.last.gaps if not in_backup.contains(gap.gtids)), None)
-    # Add one second, because backups record whole seconds. A physical backup is consistent as of its end time.
+    # A dump is consistent as of its start time, and a physical backup as of its end time.
+    # Add one second, because backups record these times in whole seconds.
     begin = (backup.end if backup.physical else backup.begin) + timedelta(seconds=1)
     return Span(begin, max(begin, gap.after if gap else extent.complete_until), gap)
 

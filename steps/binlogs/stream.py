@@ -32,7 +32,7 @@ class SourceLost(Temporary):
 
 
 class SourceSilent(SourceLost):
-    """The member timed out. It may be hung, searching its files or reading a very large event."""
+    """A read from the member timed out. It may be hung, searching its binary logs or reading a very large event."""
 
 
 class BinlogStream:

@@ -59,8 +59,8 @@ _LAYOUTS = [
     for layout in (
         rf"{_YEAR}[-/](?P<month>\d\d?)[-/]{_DAY}(?:T|,? ){_CLOCK}{_ZONE}",  # Format of ISO 8601, Go, MySQL and systemd.
         rf"{_DAY}[ /-]{_MONTH}[ /-]{_YEAR}(?::|,? ){_CLOCK}{_ZONE}",  # Format of `date -R`, kubectl and access logs.
-        rf"{_MONTH} {_DAY},? {_YEAR},? (?:at )?{_CLOCK}{_ZONE}",  # Format of web browsers.
-        rf"{_MONTH} {_DAY} {_CLOCK}{_ZONE} {_YEAR}",  # Format of the `date` command.
+        rf"{_MONTH} {_DAY},? {_YEAR},? (?:at )?{_CLOCK}{_ZONE}",  # Date format of web browsers.
+        rf"{_MONTH} {_DAY} {_CLOCK}{_ZONE} {_YEAR}",  # Output format of the `date` command.
         rf"{_DAY} {_MONTH} {_CLOCK}{_ZONE} {_YEAR}",  # Format of `date` in a British locale.
         rf"{_MONTH} {_DAY} {_CLOCK} {_YEAR}{_ZONE}",  # Format of `git log`.
     )
@@ -68,7 +68,7 @@ _LAYOUTS = [
 _OFFSET = re.compile(
     r"(?:UTC|GMT)? ?(?P<sign>[+-])(?P<hours>[01]\d|2[0-3]|\d(?!\d))"
     r"(?::?(?P<minutes>[0-5]\d)(?::?(?P<seconds>[0-5]\d))?)?"
-    r"(?: (?P<label>[A-Z]{3,5}|\w+/\S+)| [+-]\d+| \(.*\))?",  # Go and browsers add a zone name.
+    r"(?: (?P<label>[A-Z]{3,5}|\w+/\S+)| [+-]\d+| \(.*\))?",  # Go and browsers append a time zone name.
     re.IGNORECASE,
 )
 _GO_MONOTONIC_CLOCK = re.compile(r" m=[+-][\d.]+$")
@@ -94,7 +94,7 @@ def parse_timestamp(text: str) -> datetime:
     for layout in _LAYOUTS:
         if match := layout.fullmatch(text):
             return _with_zone(_local_time(match), match["zone"].strip())
-    try:  # Try the other ISO 8601 forms, such as 20261218T100000Z.
+    try:  # Try the ISO 8601 forms that `_LAYOUTS` does not cover, such as 20261218T100000Z.
         time = datetime.fromisoformat(re.sub(r" (?=[Z+-])", "", text.upper().replace("UTC", "Z")))
     except ValueError:
         raise InvalidTime(f"is not a recognized time. Use a format such as {_EXAMPLE}.") from None
@@ -161,7 +161,7 @@ def _candidates(local: datetime, zone: str) -> list[datetime]:
         return [local.replace(tzinfo=UTC)]
     for name, abbreviations in _ZONE_ABBREVIATIONS.items():
         if abbreviation in abbreviations:
-            # Check that the abbreviation applies on that date, because users often write CET when they mean CEST.
+            # Users often write CET for CEST, so check that the abbreviation is in effect on the given date.
             if times := [time for time in _in_named_zone(local, name) if time.tzname() == abbreviation]:
                 return times
             raise InvalidTime(f"uses {abbreviation}, which is not in effect in {name} at that time. {_ZONE_ADVICE}")

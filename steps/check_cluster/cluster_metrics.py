@@ -67,8 +67,8 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
         for one in examined
     ]
     entries += [ClusterMetrics(name, checked=0, **_backup_values(status)) for name, status in unchecked.items()]
-    # Add the declared clusters that do not exist, which have critical findings.
-    # A warning in `missing` only means that the ConfigMap tiphys-clusters is unreadable, so it gets no entry.
+    # Add an entry for each cluster that is declared but does not exist. Each has a critical finding in `missing`.
+    # Skip warnings in `missing`, which only mean that the ConfigMap tiphys-clusters is unreadable.
     entries += [
         ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
         for name, finding in missing

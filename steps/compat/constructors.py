@@ -11,7 +11,8 @@ def kube(current: Callable[..., None], self: Any, connection: Any, namespace: st
     """Accept an `ApiClient` of the official Kubernetes client in place of a `Connection`."""
     from steps.kube.connection import Connection
 
-    # Importing the official client is slow. If nothing has imported it yet, the argument cannot be an `ApiClient`.
+    # Avoid importing the official Kubernetes client, because the import is slow.
+    # If that client has not been imported yet, `connection` cannot be an `ApiClient`.
     official = sys.modules.get("kubernetes.client.api_client")
     if official and isinstance(connection, official.ApiClient):
         api, connection = connection, Connection.__new__(Connection)

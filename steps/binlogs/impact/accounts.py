@@ -77,7 +77,7 @@ class Accounts:
         return None
 
     def cleanup(self) -> Iterator[str]:
-        """Yield the statements that revoke the temporary CREATE privileges."""
+        """Yield the statements that revoke the CREATE privileges that were granted only for the replay."""
         for (account, table), granted in self._can_create.items():
             if not granted:
                 yield f"REVOKE IF EXISTS CREATE ON {table.sql} FROM {account.sql} IGNORE UNKNOWN USER"

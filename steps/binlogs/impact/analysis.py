@@ -61,7 +61,7 @@ def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: Resto
     except DamagedArchive:
         if not plan.skipped:
             raise
-    # The damage may affect only transactions that the user skips, so retry without reading those.
+    # The damaged part of the archive may contain only skipped transactions, so retry without reading them.
     return _analyze(plan, keyring, copy, dump, plan.gtids)
 
 

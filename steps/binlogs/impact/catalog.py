@@ -102,7 +102,7 @@ class Catalog:
         source_charsets: The source's default character set of each schema that a skipped statement created or altered.
         gone: Names of the excluded tables that the source has dropped or renamed.
         only: See `RecoveryPlan.only`.
-        version: Incremented whenever a statement may have changed a name or a definition.
+        version: Incremented whenever a statement may have changed a table's name or definition.
     """
 
     def __init__(
@@ -162,7 +162,7 @@ class Catalog:
         return f"the copy has it as {other}" if other else table.absence
 
     def lost_parents(self, child: Table) -> list[Name]:
-        """Return the foreign key parents of `child` that are out of sync with the source.
+        """Return the foreign key parents of `child` that are out of sync between the source and the restored copy.
 
         A parent is not returned if it is missing only because it was excluded.
         """
@@ -219,7 +219,7 @@ class Catalog:
         }
 
     def cleanup(self) -> Iterator[str]:
-        """Yield the statements that drop the excluded tables and schemas that the replay created."""
+        """Yield DROP statements for the excluded tables and schemas, which were created only for the replay."""
         for name, table in self.copy.items():
             if not self.wants(name):
                 yield f"DROP {'VIEW' if table.is_view else 'TABLE'} IF EXISTS {name.sql}"

@@ -31,7 +31,7 @@ class TransactionRefused(StepError):
 
 
 def read_copy(connection: Any, administrator: str) -> Copy:
-    """Return the properties of a server into which a backup has been loaded."""
+    """Read the facts that the replay analysis needs from the server into which the backup was loaded."""
     fold_case = bool(query(connection, "SELECT @@lower_case_table_names")[0][0])
     if not (restores := read_restores(connection)):
         return Copy(administrator=administrator, fold_case=fold_case)

@@ -25,7 +25,7 @@ from steps.binlogs.sql.query_event import control_event, read_query
 from steps.binlogs.sql.tokens import Name
 
 _ROWS_QUERY = 29
-"""The event with the SQL text that produced the following row events. The applier does not need it."""
+"""Type code of the Rows_query event, which holds the SQL text of a row change. The applier does not need it."""
 
 
 class _Mapped(NamedTuple):

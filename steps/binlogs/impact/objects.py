@@ -87,7 +87,8 @@ class Objects:
         if verb == "DROP":
             for table in [table for table in catalog.source if table.schema == name.schema]:
                 if (removed := catalog.remove(step, table)) and step.skipped:
-                    # The user skips this DROP, so the restored copy keeps rows that may reference other tables.
+                    # The replay skips this DROP, so the restored copy keeps rows that the source no longer has.
+                    # Record these extra rows, because they may reference rows in other tables.
                     removed.rows.unknown_extra = True
             if not step.skipped:
                 catalog.copy = {table: found for table, found in catalog.copy.items() if table.schema != name.schema}
@@ -102,7 +103,8 @@ class Objects:
         if verb == "DROP":
             del catalog.schemas[name.schema]
         elif verb == "CREATE":
-            # An excluded schema may already have existed, so after IF NOT EXISTS its character set is unknown.
+            # CREATE SCHEMA IF NOT EXISTS may have done nothing if the schema is excluded from the recovery.
+            # In that case, record the schema's character set as unknown.
             certain = catalog.wants(name) or "IF" not in statement.modifiers
             catalog.schemas.setdefault(name.schema, charset if certain else "")
         elif charset:
@@ -114,7 +116,7 @@ class Objects:
     def program(self, step: Step, statement: Statement) -> Rewrite | None:
         """Analyze a statement that changes a procedure, function, event or library."""
         name = statement.names[0]
-        if not name.schema:  # A name without a schema is a loadable function. Send its statement unchanged.
+        if not name.schema:  # Only a loadable function has no schema. Replay its statement unchanged.
             return None
         new_name = statement.new_name if statement.kind == "EVENT" else None
         if not self._catalog.wants(Name(name.schema)):
@@ -159,7 +161,7 @@ class Objects:
         """
         body, replacements = statement.body.rest(), dict[Token, str]()
         if statement.verb == "CREATE":
-            body.group()  # Skip the column list, because TABLESPACE is not a reserved word and can be a column name.
+            body.group()  # Skip the column list, where TABLESPACE (not a reserved word) can be a column name.
         for clause in body.split():
             if clause.peek().word in _COLUMN_CLAUSES and clause.peek(1).word != "PARTITION":
                 continue

@@ -84,7 +84,8 @@ class RowChanges:
         if hidden_cascades and (step.skipped or route.misfit or (route.rule.unchecked and kind == "update")):
             self._record_cascades(step, name, kind, set())
         if route.misfit or (definition := described_by(table, layout)) is None:
-            # Record the skipped rows even if this table's events are omitted, because it may get its old name back.
+            # A skipped change makes the table's rows differ from the source, even while its events are being omitted.
+            # Record the difference, because a later rename may give the table its old name back.
             if step.skipped:
                 table.rows.unknown_missing = table.rows.unknown_extra = True
                 self._routes.clear()
@@ -105,7 +106,7 @@ class RowChanges:
             self._routes.clear()
 
     def delete_rows(self, step: Step, event: Event, layout: TableMap) -> None:
-        """Record a conflict for each table that a delete may reach by cascading through an excluded table.
+        """Record a conflict for each table that a delete may affect by cascading through an excluded table.
 
         The foreign keys of excluded tables are unknown, so every delete is assumed to cause such a cascade.
         """
@@ -139,7 +140,7 @@ class RowChanges:
     def _omit_event(self, step: Step, name: Name, table: Table, misfit: str) -> None:
         if not table.frozen:
             self._routes.clear()
-        # If the table took the name of a table in the restored copy, its CREATE TABLE already recorded a conflict.
+        # `table.replaces` means that a name conflict was already recorded for the table's CREATE TABLE statement.
         if not table.replaces:
             table.freeze(step.gtid, f"changes rows, but {misfit}")
         if (other := self._catalog.copy.get(name)) not in (None, table) and not table.replaces:
@@ -216,6 +217,7 @@ def _referenced(parent: Table | None, foreign: ForeignKey) -> tuple[str, ...]:
 def _may_have_child(child: Table, parent_row: Values | None, columns: tuple[str, ...], foreign: ForeignKey) -> bool:
     """Return whether `parent_row` may be referenced by a child row that exists only in the restored copy."""
     value = key_of(parent_row, columns, foreign.columns)
-    # Ignore child rows that earlier cascades of this foreign key left behind, because their parents are already gone.
+    # Earlier cascades of this foreign key may have left orphaned child rows in the restored copy.
+    # Ignore these orphans, because their parent rows are already gone.
     unknown = child.rows.unknown_extra or child.rows.cascaded - {foreign.columns}
     return bool(unknown) or value in child.rows.only_in_copy or (not columns and child.rows.has_extra)

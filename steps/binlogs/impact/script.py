@@ -17,7 +17,11 @@ MAX_LISTED = 10_000
 
 
 class Position(NamedTuple):
-    """The location of an event: piece number, transaction index in the piece, and event index in the transaction."""
+    """The location of an event in the binlog archive.
+
+    The fields are the number of the archived binlog piece, the transaction's index within that piece, and the event's
+    index within that transaction.
+    """
 
     piece: int
     transaction: int
@@ -61,7 +65,7 @@ OMIT = Rewrite()
 
 @dataclass
 class Cause:
-    """The reason why a restored object first diverged from the source, and the transactions affected by that."""
+    """The reason why a restored object first diverged from the source, and the resulting conflicting transactions."""
 
     reason: str
     gtids: list[Gtid] = field(default_factory=list)

@@ -54,7 +54,7 @@ def alter_table(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     if old_keys[:1] != new_keys[:1]:
         table.rows.lose_keys()
     elif old_keys != new_keys:
-        # A unique or foreign key was added or changed, so its values are unknown for the rows that differ.
+        # A unique or foreign key changed. Its values are unknown in rows that differ between the source and the copy.
         # Assume that the restored copy has key values that the source lacks.
         table.rows.unknown_extra |= table.rows.has_extra or bool(table.rows.changed)
     if _only_renames(statement):
@@ -86,7 +86,8 @@ def _omit(catalog: Catalog, step: Step, name: Name, action: str) -> Rewrite:
 def _skip(table: Table, statement: Statement, before: Definition | None) -> None:
     """Record the differences that a skipped ALTER TABLE causes."""
     table.skipped_names |= _names_in(statement) or {""}
-    # Mark a column whose type changes as different, because the conversion can lose data even if it is later reverted.
+    # If the skipped statement changes a column's type, assume that the column's values now differ from the source.
+    # The conversion can lose data, even if a later statement changes the type back.
     if before and table.source:
         old = {column.id: column.storage for column in before.columns}
         table.rows.changed_anywhere |= {
@@ -113,7 +114,7 @@ def _blocking_reason(table: Table, statement: Statement, before: Definition | No
 
 
 def _drop_added_key(step: Step, table: Table, statement: Statement) -> Rewrite | None:
-    """Extend an ALTER TABLE that adds a key, so that it also drops the invisible primary key added by the restore."""
+    """Make an ALTER TABLE statement that adds a key also drop the invisible primary key that the restore added."""
     definition, body = table.source, statement.body.rest()
     if not table.added_key or definition is None or not (definition.key or definition.counter):
         return None
@@ -151,7 +152,10 @@ def _exchange(catalog: Catalog, step: Step, name: Name, other: Name) -> Rewrite 
 
 
 def _keys(definition: Definition | None) -> list[object]:
-    """Return the columns and storage formats of each unique and foreign key. The key that identifies rows is first."""
+    """Return the columns and storage formats of each unique and foreign key.
+
+    The list starts with `definition.key`, which is the key that identifies a row.
+    """
     if definition is None:
         return []
     keys = [definition.key, *definition.unique.values(), *(foreign.columns for foreign in definition.foreign.values())]

@@ -58,7 +58,7 @@ def create_view(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
     wanted = catalog.wants(name) or view.origin in catalog.hints.needed
     if (result := _add_table(catalog, step, name, view, wanted, problem)) or statement.verb != "ALTER":
         return result
-    # Replace ALTER with CREATE, because the restored copy may lack the view. Backups omit broken views.
+    # Backups omit broken views, so the restored copy may lack this view. Replace ALTER with CREATE.
     return Rewrite(replace_tokens(statement.sql, {statement.body.tokens[0]: "CREATE"}))
 
 
@@ -76,18 +76,19 @@ def drop_tables(catalog: Catalog, step: Step, statement: Statement) -> Rewrite |
             continue
         table, in_copy = catalog.remove(step, name), catalog.copy.get(name)
         if step.skipped and in_copy:
-            # The user skips this DROP, so the restored copy keeps rows that may reference other tables.
+            # The replay skips this DROP, so the restored copy keeps rows that the source no longer has.
+            # Record these extra rows, because they may reference rows in other tables.
             in_copy.rows.unknown_extra = True
         if step.skipped or (in_copy is None and (table or not catalog.wants(name))):
             continue
-        # The next condition also holds for a table that is unknown on both servers, because both values are None.
+        # `in_copy is table` is also true if neither the source nor the copy has the table, because both are None.
         if in_copy is table:
             catalog.copy.pop(name, None)
             dropped.append(name)
         elif in_copy:
             in_copy.conflict(step.gtid, "drops another table that has this name at the source; the copy keeps its own")
     if dropped == statement.names:
-        # Add IF EXISTS to DROP VIEW, because backups omit broken views.
+        # Backups omit broken views, so the restored copy may lack this view. Add IF EXISTS to DROP VIEW.
         return Rewrite(statement.if_exists) if statement.kind == "VIEW" else None
     return Rewrite(f"DROP {statement.kind} IF EXISTS {', '.join(map(statement.written, dropped))}") if dropped else OMIT
 
@@ -139,7 +140,7 @@ def forget_rows(catalog: Catalog, table: Table) -> None:
 
 
 def _add_table(catalog: Catalog, step: Step, name: Name, table: Table, wanted: bool, problem: str) -> Rewrite | None:
-    """Add a new table to the source and, if possible, to the restored copy."""
+    """Add a new table to the source's catalog and, if possible, to the catalog of the restored copy."""
     catalog.source[name] = table
     if step.skipped:
         table.absence = f"{step.gtid}, which creates it, is skipped"
@@ -177,7 +178,7 @@ def _is_dropped(catalog: Catalog, table: Table) -> bool:
 
 
 def _continue_table(catalog: Catalog, name: Name, table: Table, definition: Definition | None) -> None:
-    """Link a table that the source dropped and recreated to the original table, which the restored copy still has.
+    """Treat a recreated table as a continuation of the original table, which was dropped only on the source.
 
     The columns of the two tables are matched by name.
     """
@@ -205,7 +206,7 @@ def _rename_parent(child: Table, old: Name, new: Name) -> None:
 
 
 def _tables_in(view: Statement, catalog: Catalog) -> list[Name]:
-    """Return the tables that a view may select from, limited to known and excluded tables."""
+    """Return the tables that a view may select from. Only known tables and excluded tables are returned."""
     body, found = view.body.rest(), []
     tokens = body.tokens
     cte_names = {

@@ -83,7 +83,7 @@ def read_query(event: Event, checksum_bytes: int, *, whole: bool = True) -> Quer
     thread, _, schema_length, _, status_length = _POST_HEADER.unpack_from(body)
     schema_at = _POST_HEADER.size + status_length
     status, sql_at = _read_status(body[_POST_HEADER.size : schema_at]), schema_at + schema_length + 1
-    # This variable packs the client, connection and server collation IDs, 16 bits each.
+    # The status variable `_CHARSET` packs the client, connection and server collation IDs, 16 bits each.
     collations = status.get(_CHARSET, 0)
     encoding = _encoding(_charset(collations & 0xFFFF))
     return Query(
@@ -105,7 +105,7 @@ def control_event(like: Event, sql: str, checksum_bytes: int) -> Event:
 
 
 def _read_status(data: bytes) -> dict[int, int]:
-    """Parse a query event's status variables, stopping after the character set. Later variables are not needed."""
+    """Parse a query event's status variables, stopping after the character set. The remaining ones are not needed."""
     values, at = {}, 0
     while at < len(data) and (data[at] in _STATUS_BYTES or data[at] == _CATALOG):
         size = _STATUS_BYTES.get(data[at]) or 1 + data[at + 1]

@@ -115,7 +115,7 @@ class Cursor:
         return self.take().word if self.peek().word in words else ""
 
     def skip_to(self, *words: str) -> str:
-        """Move past the first of `words` that is outside of parentheses, and return it."""
+        """Advance past the next token outside parentheses that is one of `words`, and return its word."""
         while self and self.peek().word not in words:
             self.skip()
         return self.take().word
