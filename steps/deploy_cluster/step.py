@@ -207,7 +207,7 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     if existing is None:
         # Validate before creating anything, so that a refused request does not leave a Secret behind.
         resource = new_cluster(cluster, request)
-        # Refuse the request if the steps would be unable to verify the cluster's certificate.
+        # Refuse the request if Tiphys would be unable to verify the new cluster's TLS certificate.
         tls.trust_for(kube, resource)
         if kube.find("secrets", secret_name(cluster)) is None:
             kube.create("secrets", root_secret(cluster, new_password()))

@@ -31,7 +31,7 @@ class KillSwitch(threading.Thread):
         self.reason = ""
 
     def run(self) -> None:
-        """Poll until stopped. API server errors do not abort the drill, because the fault may be their cause."""
+        """Poll the kill switch until stopped. API server errors are ignored, because the fault may cause them."""
         while not self._stopped.wait(KILL_SWITCH_INTERVAL):
             try:
                 value = read_kill_switch(self._kube)

@@ -202,7 +202,7 @@ def _routing(lengths: Mapping[str, float], settings: Mapping[str, str]) -> list[
 
 def _connecting(timeline: Timeline, writable_at: float | None) -> list[Advice]:
     phase = timeline.phase("first-write")
-    # Do not count the time before the new primary was writable as client delay, because no write could succeed then.
+    # Measure the clients' delay only from when the new primary became writable, because no earlier write could succeed.
     delay = 0.0 if phase is None else phase.end - max(phase.start, writable_at or 0.0)
     if delay < 0.5:
         return []

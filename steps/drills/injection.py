@@ -86,7 +86,7 @@ class Injection:
             return
         fault.interrupt()
         deadline = self._clock() + INJECTION_END_TIMEOUT
-        # Let a running injection finish before stopping the fault, because it could otherwise reapply the fault.
+        # Wait for a running `inject` call first. Otherwise it could reapply the fault after the fault is stopped.
         for thread in (self._thread, self._release):
             if thread is not None:
                 thread.join(max(0.0, deadline - self._clock()))
@@ -100,7 +100,7 @@ class Injection:
             threading.Event().wait(1.0 if attempt < TRIES else 0.0)
 
     def _stop(self) -> None:
-        """Stop a timed fault. If this fails, the exit handler and `reap` retry later."""
+        """Stop a fault that has a duration. If this fails, the exit handler and the `reap` workflow retry later."""
         measurement = self._measurement
         if not self._fault.has_duration or measurement.released_at is not None:
             return

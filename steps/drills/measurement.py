@@ -35,7 +35,7 @@ STORED_NAMES = {
     "other_targets": "also",
     "preferred_primary": "heir",
 }
-"""Maps each renamed field to its original name, which the JSON file still uses so that every release can read it."""
+"""The original name of each renamed field. The JSON file keeps these names so that every release can read it."""
 _FIELDS = {stored: name for name, stored in STORED_NAMES.items()}
 
 

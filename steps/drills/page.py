@@ -137,7 +137,7 @@ def tiles(result: Result) -> list[Tile]:
 
 
 def rows(result: Result) -> list[Row]:
-    """Return the observed events in chronological order, each with its preceding phase."""
+    """Return the observed failover events in chronological order, each with the phase that led up to it."""
     fault_at = result.measurement.injected_at or 0.0
     numbered = {event.key: (index + 1, event) for index, event in enumerate(result.timeline.moments)}
     phases = result.timeline.phases
@@ -154,7 +154,7 @@ def rows(result: Result) -> list[Row]:
 
 
 def segments(result: Result) -> list[Row]:
-    """Return the phases up to the first acknowledged write as segments of one bar, with widths in percent."""
+    """Return a bar segment for each failover phase up to the first acknowledged write. Widths are in percent."""
     fault_at = result.measurement.injected_at or 0.0
     until = result.timeline.at("first-write")
     if until is None:

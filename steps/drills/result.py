@@ -162,7 +162,7 @@ def to_json(result: Result) -> dict[str, Any]:
     - ``numbers``: durations in seconds and counts, or null if not measured.
     - ``timeline`` and ``phases``: times are seconds after the fault, or null if an event was not observed.
     - ``application``: see :func:`steps.workload.http_summary.to_json`. Null if no application was monitored.
-    - ``copies``: the ledger on each member. ``lost`` and ``diverged``: the missing writes.
+    - ``copies``: each member's test rows. ``lost`` and ``diverged``: the missing writes.
     - ``evictions`` and ``placement``: the evicted pods of a node drain, and the members that then shared a node.
     - ``slow_writes``: periods of slow writes.
     - ``parameters``, ``settings``, ``versions``.

@@ -49,7 +49,7 @@ TICK_SECONDS = 0.05
 PROOF_SECONDS = 0.2
 """Interval at which the samples are checked for proof that the fault took effect."""
 WRITES_SECONDS = 0.25
-"""Interval at which the time of the last acknowledged write is updated."""
+"""Interval at which the drill looks up the time of the last acknowledged write."""
 
 APPLICATION_SECONDS = 30.0
 """Extra time for the application to recover once the group has recovered. A longer outage is reported as ongoing."""
@@ -163,7 +163,10 @@ class Drill:
         return self._fault.injection_timeout(target) + hold_seconds + self._recovery_seconds(target)
 
     def _recovery_seconds(self, target: Target) -> float:
-        """Return the seconds allowed for recovery after the fault ends: `timeout-seconds` or the fault's default."""
+        """Return the seconds allowed for recovery after the fault ends.
+
+        This is `timeout-seconds` if that is set, and otherwise the fault's default.
+        """
         return self._parameters.timeout_seconds or recovery_timeout(self._fault, target)
 
     def _make_ledger(self) -> WorkloadClients:
@@ -303,7 +306,7 @@ class Drill:
 
     def _end(self, end: str, reason: str) -> None:
         if end == "aborted" and self._measurement.proof is None:
-            # Look for proof of the fault once more, because samples may have arrived since the last check.
+            # Check once more whether the fault took effect, because new samples may have arrived before the abort.
             self._measurement.proof = self._fault.proof(self._measurement.target, self._evidence())
         log("observation-ended", end=end, reason=reason)
         self._measurement.end, self._measurement.end_reason = end, reason
@@ -329,7 +332,7 @@ class Drill:
     def _finish(self) -> None:
         """Stop all threads and the fault, regardless of how the drill ended, and complete the measurement."""
         measurement = self._measurement
-        # If the cluster did not recover, undo the fault immediately instead of after the report.
+        # If the cluster did not recover, undo the fault now instead of leaving that to the exit handler.
         self._injection.finish(undo=measurement.end != "recovered")
         measurement.ended_at = self._clock()
         measurement.evictions = self._fault.eviction_records()

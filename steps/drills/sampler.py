@@ -146,7 +146,7 @@ class PodSampler(threading.Thread):
         return router
 
     def _record_changes(self, previous: dict[str, PodSample], pods: list[PodSample]) -> dict[str, PodSample]:
-        """Record the pods that changed, and return the latest samples."""
+        """Record a sample for each pod whose state changed, and return the latest sample of every pod."""
         observed = {pod.pod: pod for pod in pods}
         now = self._clock()
         latest = dict(previous)

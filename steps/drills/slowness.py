@@ -66,7 +66,7 @@ def degraded_periods(
     bands: Mapping[str, Sequence[Band]],
     pods: Mapping[str, str],
 ) -> tuple[DegradedPeriod, ...]:
-    """Return the slow periods after `fault_at`, as defined in the module docstring.
+    """Return the periods after `fault_at` in which writes were slow. The module docstring defines "slow".
 
     Args:
         clients: Attempts of each client.

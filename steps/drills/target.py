@@ -88,7 +88,7 @@ def require_preconditions(context: FaultContext, fault: Fault, target: Target) -
 
 
 def rollback_state(target: Target) -> dict[str, Any]:
-    """Return the target's state to store in the cluster lock, so that the fault can be undone."""
+    """Return the details of the target that are needed to undo the fault. They are stored in the cluster lock."""
     state: dict[str, Any] = {"primary": target.pod, "server": target.server}
     if target.router is not None:
         state["router"] = target.router.pod
@@ -116,7 +116,10 @@ def read_settings(context: FaultContext, primary: Member) -> dict[str, str]:
 
 
 def _published(connection: Any, key: str) -> Iterator[str]:
-    """Yield the values of a setting that Routers publish in the cluster metadata. Some versions publish nothing."""
+    """Yield the values of a setting that Routers publish in the cluster metadata.
+
+    Some Router versions do not publish their settings.
+    """
     try:
         rows = query(connection, "SELECT attributes FROM mysql_innodb_cluster_metadata.v2_routers")
     except mysql.connector.Error:

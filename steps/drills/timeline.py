@@ -16,7 +16,7 @@ from steps.faults.samples import GroupSnapshot
 from steps.workload.attempts import Attempt
 
 UNSEEN_SECONDS = 1.0
-"""Time without a majority view after which a member's state is shown as unknown."""
+"""A member's state is shown as unknown once no majority has reported on the group for this long."""
 
 NEVER_LOST = "all members stayed ONLINE"
 """Note shown on the timeline's "Full redundancy" event if no member ever left the ONLINE state."""
@@ -88,7 +88,7 @@ class Timeline:
         return next((event.at for event in self.moments if event.key == key), None)
 
     def phase(self, key: str) -> Phase | None:
-        """Return the phase that ends with an event, or None if the event was not observed."""
+        """Return the phase that ends with the event `key`, or None if that event was not observed."""
         return next((phase for phase in self.phases if phase.key == key), None)
 
 
@@ -104,7 +104,7 @@ PHASE_TITLES = {
     "router-back": "Until the Router is ready again",
     "whole": "Until full redundancy",
 }
-"""Label of the phase that precedes each event."""
+"""Label of each phase of a failover, keyed by the event that ends the phase."""
 
 _ORDER = ("injected", *PHASE_TITLES)
 
@@ -145,7 +145,7 @@ def timeline(
         routed_at = None
     routed_at = min(time for time in (routed_at, first_write) if time is not None) if routed_at or first_write else None
     redundancy_note = "every member is ONLINE in the majority's view"
-    # Look for any member that is not ONLINE, because draining a Router's node can also evict a server.
+    # Check every member, not just the target, because draining a Router's node can also evict a MySQL server.
     first_missing_at = next(
         (snapshot.at for snapshot in snapshots if snapshot.topology.online < snapshot.topology.expected), None
     )
@@ -192,7 +192,7 @@ def timeline(
 
 
 def phases(moments: Iterable[Moment]) -> tuple[Phase, ...]:
-    """Return the phases between the observed events, in chronological order. Each is named after its end event."""
+    """Return the phases between the observed events in order. Each phase is named after the event that ends it."""
     observed = [(event.at, _ORDER.index(event.key), event.key) for event in moments if event.at is not None]
     return tuple(
         Phase(key, PHASE_TITLES[key], start, end) for (start, _, _), (end, _, key) in pairwise(sorted(observed))
@@ -230,7 +230,7 @@ def _whole_from(snapshots: Sequence[GroupSnapshot], since: float | None) -> floa
 def _client_event_times(
     attempts: Iterable[Sequence[Attempt]], injected: float, target: Target, elected_primary: str
 ) -> tuple[float | None, float | None]:
-    """Return the times of the first new connection to the new primary and of its first acknowledged write."""
+    """Return when a client first connected to the new primary, and when that primary first acknowledged a write."""
     routed, written = [], []
     for client in attempts:
         for attempt in client:
@@ -243,7 +243,7 @@ def _client_event_times(
             if attempt.connected is not None and attempt.connected > injected:
                 routed.append(attempt.connected)
             # If the fault removed quorum, count only the writes that started after the fault.
-            # Writes that were blocked complete once quorum is restored, but new writes may be rejected for much longer.
+            # A blocked write finishes as soon as quorum is restored, but new writes may be rejected for much longer.
             if attempt.served and (attempt.start > injected or not target.outage):
                 written.append(attempt.end)
     return min(routed, default=None), min(written, default=None)

@@ -177,7 +177,7 @@ def _sentence(outcome: Outcome, measurement: Measurement, writes: Downtime, lost
     else:
         loss_text = f"{count(lost, 'acknowledged write')} {'was' if lost < 2 else 'were'} lost"
     downtime_text = stopped(writes)
-    # The text for an ongoing outage already contains "and", so join it to the next clause with a semicolon.
+    # Join the two clauses with a semicolon during an ongoing outage, because `downtime_text` already contains "and".
     summary = f"{downtime_text}; {loss_text}" if writes.open or lost is None else f"{downtime_text} and {loss_text}"
     match outcome:
         case Outcome.INVALID if measurement.still_acting:

@@ -41,7 +41,7 @@ class ChunkIndex:
         begin, self.length = self.length, self.length + len(rows)
         while self.length >= self._next:
             # Find the end of the first row that reaches the next multiple of `INTERVAL`.
-            # If that multiple lies in an earlier block, search from the start of this block.
+            # If the next multiple of `INTERVAL` lies in an earlier block, search from the start of this block.
             offset = max(0, self._next - begin - 1)
             newline = bytes(rows[offset:]).find(b"\n")
             if newline < 0:

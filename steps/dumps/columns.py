@@ -138,10 +138,10 @@ class Column:
         name, kind = quoted(self.name), self.type.lower()
         value = f"CAST({name} AS BINARY)" if self.encoded and kind not in _BINARY else name
         if kind == "float":
-            # The server prints a FLOAT with 6 digits. Use full precision if that would change the value.
+            # The server prints a FLOAT with 6 digits. Write it at full precision if 6 digits would change its value.
             value = f"CONCAT(IF(CAST(CONCAT({name}) AS FLOAT) = {name}, {name}, CAST({name} AS DOUBLE)))"
         if self.max_value:
-            # Clamp the value. Rounding can store a value above the column's maximum, which would fail to load.
+            # Rounding can store a value above the column's maximum. Clamp such a value, or it would fail to load.
             largest = f"CONCAT(IF({name} < 0, '-', ''), '{self.max_value}')"
             return f"IF(ABS({name}) > {self.max_value}, {largest}, CONCAT({value}))"
         if kind == "enum":
@@ -150,7 +150,7 @@ class Column:
         if kind == "set" and "" in self.labels:
             # Write a SET value as a bitmask if it includes the member '', which the text form would lose.
             # Pad the bitmask to 20 digits, so that it is not mistaken for the name of a SET member.
-            # A length of 20 bytes is also a multiple of every character width (1, 2 or 4 bytes).
+            # The 20-byte bitmask is also a whole number of characters at every character width (1, 2 or 4 bytes).
             number = f"CAST({name} AS UNSIGNED)"
             digits = f"LPAD({number}, 20, '0')"
             written = f"CAST({digits} AS BINARY)" if self.encoded else digits
@@ -161,7 +161,7 @@ class Column:
     def _zero(self) -> str:
         """A literal that LOAD DATA reads as ENUM index 0: a string of zeros that is not one of the ENUM's values."""
         if self.encoded:
-            # The server converts a binary string unless its length is a multiple of the character width.
+            # The server keeps a binary string unchanged only if its length is a multiple of the character width.
             # Use four digits, because 4 bytes is a whole number of characters in both UTF-16 and UTF-32.
             return "_binary'0000'"
         return next((f"'{'0' * digits}'" for digits in range(1, 6) if "0" * digits not in self.labels), "''")

@@ -86,7 +86,7 @@ def statements(text: str) -> Iterator[Statement]:
         if skipped := mode.match(text, position):
             token = skipped.group()
             if delimiter != ";" and skipped.lastgroup == "comment" and _AFTER_PROGRAM.match(text, skipped.end()):
-                # If a routine ends in a line comment, that comment includes the dump's delimiter. Strip the delimiter.
+                # If a routine ends in a line comment, the statement delimiter is inside the comment. Strip it off.
                 token = token.removesuffix(delimiter)
             parts.append(token)
             position += len(token)
@@ -112,7 +112,7 @@ def _at_line_start(text: str, position: int) -> re.Match[str] | None:
 
 
 def _plain_end(text: str, position: int, delimiter: str) -> int:
-    """Return the position of the next character after `position` that may start a literal, comment or delimiter."""
+    """Return the first index after `position` at which a literal, a comment or a delimiter may start."""
     special = re.compile(r"['\"`#/$-]|" + re.escape(delimiter))
     match = special.search(text, position + 1)
     return match.start() if match else len(text)
@@ -185,7 +185,7 @@ _EXPRESSION = re.compile(r"\bKEY .*[(,]\(|\bCHECK \(|PARTITION BY .*\(.*\(")
 
 
 def blank_quoted(sql: str) -> str:
-    """Return a statement of the same length, with spaces in place of its literals, quoted names and comments."""
+    """Replace a statement's literals, quoted names and comments with spaces, keeping its length unchanged."""
     return _SKIPPED.sub(lambda match: " " * len(match.group()), sql)
 
 

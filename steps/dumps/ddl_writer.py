@@ -163,7 +163,7 @@ def _session_settings(connection: Any, schema: str, row: Mapping[str, str], end:
             before += f"/*!50003 SET {name:<21} = '{row[name]}' */ {end}\n"
             after = f"/*!50003 SET {name:<21} = @{saved.strip()} */ {end}\n" + after
     # A stored program's parameters and variables inherit the schema's collation at creation time.
-    # If the schema's collation has changed since then, switch to the original one while the program is created.
+    # If the schema's collation changed after the program was created, recreate the program under the old collation.
     original, current = row["Database Collation"], _text(query(connection, "SELECT @@collation_database")[0][0])
     if original != current:
         before = f"{_alter_collation(schema, original)} {end}\n{before}"
@@ -200,7 +200,7 @@ def _definition(row: Mapping[str, str], key: str, description: str) -> str:
             f"This user cannot read the definition of {description}. Grant it SHOW_ROUTINE, EVENT and TRIGGER."
         )
     # Add a newline if the definition may end in a line comment.
-    # Without the newline, other dump loaders would read the delimiter as part of the comment.
+    # Without a newline, loaders other than Tiphys would read the delimiter as part of a trailing line comment.
     last_line = row[key].rpartition("\n")[2]
     return row[key] + ("\n" if "--" in last_line or "#" in last_line else "")
 
@@ -284,7 +284,7 @@ def _events(connection: Any, schema: str, names: Sequence[str], enabled: frozens
         full = f"event {quoted(schema)}.{quoted(event)}"
         text += (
             f"\n-- begin {full}\n/*!50106 DROP EVENT IF EXISTS {quoted(event)} */"
-            # After the first event, the delimiter is already `;;`.
+            # Only the first DROP EVENT ends in `;`, because the delimiter is `;;` from then on.
             f"{';;' if number else ';'}\nDELIMITER ;;\n{before}/*!50106 {body} */ ;;\n{after}-- end {full}\n"
         )
     return text + "\nDELIMITER ;\n/*!50106 SET TIME_ZONE= @save_time_zone */ ;\n"

@@ -326,7 +326,7 @@ class DecryptingStream:
                 "Restore from a different backup."
             ) from None
         self._number += 1
-        # Set `_ended` only after the segment is authenticated, or a read after an error could look like end of file.
+        # Set `_ended` only after authentication succeeds. Otherwise, a read after a failure could report end of file.
         self._ended = last
         return plaintext
 

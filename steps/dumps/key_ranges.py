@@ -105,7 +105,7 @@ class KeyRange:
 
     @classmethod
     def parse(cls, made: dict[str, Any]) -> KeyRange:
-        """Parse the ``keys`` field of a chunk."""
+        """Parse the key range that ``tiphys.json`` stores in a chunk's ``keys`` field."""
         high = made.get("to", made.get("below", ()))
         return cls(
             tuple(made.get("from", ())),

@@ -39,7 +39,7 @@ FOLDER = "backups"
 INSTANCE, INSTANCE_SQL, POST_SQL, USERS_SQL, DONE = "@.json", "@.sql", "@.post.sql", "@.users.sql", "@.done.json"
 EXTENSION = "tsv.zst"
 MAX_BASENAME_BYTES = 225
-"""Maximum length of a base name. File-based S3 servers limit the full file name, with its suffix, to 255 bytes."""
+"""Maximum length of a file name stem. File-based S3 servers limit the full file name, with its suffix, to 255 bytes."""
 
 MULTIFILE = "multifile_schema_ddl"
 """The MySQL Shell capability that a loader needs to read a dump with stored libraries.
@@ -49,7 +49,7 @@ See ``modules/util/dump/capability.cc`` in MySQL Shell 9.3.
 SEPARATE_FILES = ("libraries", "events", "routines")
 """Object types that a multifile dump stores outside a schema's main SQL file, in creation order."""
 _RESERVED_SUFFIXES = (".pre", ".triggers", *(f".{kind}" for kind in SEPARATE_FILES))
-"""Suffixes that a base name must not end with.
+"""Suffixes that an object's base name (file name stem) must not end with.
 
 For example, the SQL file of a table named ``t.triggers`` would collide with the triggers file of table ``t``.
 """
@@ -97,9 +97,9 @@ class BaseNames:
         self._counter = 0
 
     def of(self, *names: str) -> str:
-        """Return the base name of a schema, a table (schema, table) or a partition (schema, table, partition)."""
+        """Return the file name stem of a schema, a table (schema, table) or a partition (schema, table, partition)."""
         base = "@".join(escape(name) for name in names)
-        # Compare in lower case, because names that differ only in case collide on some file systems.
+        # Compare file names in lower case, because names that differ only in case collide on some file systems.
         while (
             len(base.encode()) > MAX_BASENAME_BYTES
             or base.lower() in self._used
@@ -224,7 +224,7 @@ class Schema:
     functions: list[str]
     procedures: list[str]
     basenames: dict[str, str]
-    """Base name of each table and view."""
+    """Base name (file name stem) of each table and view."""
     libraries: list[str] = field(default_factory=list)
     multifile: bool = False
     """Whether libraries, events and routines are stored in separate files instead of in ``S.sql``."""

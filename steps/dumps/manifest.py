@@ -122,7 +122,7 @@ class Manifest:
         return sum(file.size for file in self.files.values())
 
     def chunks(self, base: str) -> list[str]:
-        """Return the chunk files for a table or partition base name, in order. Raise InvalidDump if any is missing."""
+        """Return the chunk files of a table or partition, in order. Raise InvalidDump if any is missing."""
         chunks = self._chunks.get(base, [])
         if not is_whole(chunks):
             raise InvalidDump(f"Chunks of {base} are missing. {MANIFEST} lists only {chunks!r:.200}")

@@ -187,8 +187,8 @@ class _MetadataReader:
                 f"{self.source.place} contains the file {name}, which is not listed in {MANIFEST}. Restore from a "
                 "different backup."
             )
-        # The manifest has the hash of an encrypted file's ciphertext, so the decrypted content would not match it.
-        # Skipping the hash check is safe for an encrypted file, because decryption has already authenticated it.
+        # For an encrypted file, the manifest records the hash of the ciphertext, not of the decrypted content.
+        # Skip the hash check for an encrypted file. Decryption has already authenticated the file.
         if expected and not self.encrypted and hashlib.sha256(content).hexdigest() != expected.sha256:
             raise InvalidDump(
                 f"The SHA-256 of {name} does not match the manifest. The backup is damaged. Restore from a "

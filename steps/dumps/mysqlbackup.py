@@ -80,7 +80,7 @@ def new_mysqlbackup(
         administrator: The cluster's administrator account. Like the operator's accounts, it is excluded from the dump.
     """
     # The operator cannot exclude accounts by wildcard, so system accounts with generated names end up in the dump.
-    # This is harmless, because a restore skips system accounts.
+    # System accounts in a dump are harmless, because a restore skips them.
     users = [user for user in (*SYSTEM_USERS, administrator) if "*" not in user]
     prefix = settings.prefix + FOLDER
     s3 = {"bucketName": settings.bucket, "prefix": prefix, "config": secret_name(name), "profile": PROFILE}
@@ -158,7 +158,7 @@ class MySQLBackupStatus:
 
     @property
     def reason(self) -> str:
-        """The reason for the failure, without a trailing period."""
+        """The reason why the MySQLBackup failed, without a trailing period."""
         return self.message.rstrip(".") or "the MySQLBackup gives no reason"
 
     @property

@@ -37,8 +37,8 @@ def origin_of(bucket: Bucket, name: str, keys: Sequence[str]) -> tuple[bool, str
     try:
         if backup_prefix(name) + INSTANCE in keys:
             content = bucket.get(backup_prefix(name) + INSTANCE)
-            # Only Tiphys encrypts @.json, so the backup is ours.
-            # The namespace cannot be decrypted, because the data key is in tiphys.json, which is not written yet.
+            # An encrypted @.json proves that Tiphys started the backup, because no other tool encrypts that file.
+            # The namespace in an encrypted @.json is unreadable until tiphys.json, which has the data key, is written.
             if content.startswith(MAGIC):
                 return True, ""
             instance = loads(INSTANCE, content)

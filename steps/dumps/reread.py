@@ -45,7 +45,7 @@ def reread_chunk(connection: Any, schema: str, table: str, file: File) -> Iterat
         schema, table, tuple(column for column in columns if not column.generated), key, keys.partition
     )
     # If the chunk has no key bounds, select its rows with LIMIT and OFFSET.
-    # LIMIT hides extra rows at the end of the table, but the separate row count check detects them.
+    # LIMIT hides any extra rows at the end of the table, but a separate check of the row count detects them.
     limit = "" if keys.low or keys.high else f" LIMIT {file.rows} OFFSET {keys.offset}"
     query(connection, SESSION_SQL)
     for block in read_rows(connection, source, keys, limit):

@@ -180,7 +180,7 @@ def find_resumable(
     scope = plan.scope
     conflicts = scope.conflicts(there)
     matching = [r for r in found if r.fingerprint == plan.fingerprint and r.scope == scope]
-    # Workflow names can be reused, so treat a restore as finished by this run only if its objects still exist.
+    # Workflow names can be reused, so a finished restore counts as this run's only if the restored objects still exist.
     expected_tables = [table.meta for table in plan.tables if table.name not in missing_tables]
     present = all((table.schema, table.table) in there.tables for table in expected_tables)
     present = present and scope.schemas <= there.schemas
@@ -199,12 +199,12 @@ def find_resumable(
                     f"A restore of {other.backup} has replaced {other.scope} but is not finished. Nothing was changed. "
                     "Run that restore again first, with the same parameters."
                 )
-            continue  # This unfinished restore has not swapped any tables, so a new restore can discard it.
+            continue  # This unfinished restore has not replaced any live tables, so a new restore can discard it.
         leftovers = other.scope.conflicts(there)
         if other.phase == ROLLING_BACK and other in matching:
             return other
         # Ignore an unfinished restore if the objects that it created have since been dropped.
-        # The exception is a restore that was interrupted while moving existing objects aside or back.
+        # Never ignore a restore that was interrupted while moving existing objects aside or moving them back.
         if not leftovers and other.phase not in ("aside", ROLLING_BACK):
             continue
         remedy = f"drop {', '.join(leftovers)} and run the restore again" if leftovers else "run it again"
@@ -409,7 +409,7 @@ def local_infile(connection: Any, restore: Restore) -> Iterator[None]:
     """Enable ``LOAD DATA LOCAL`` for the block, then restore the original setting, even after an earlier crash."""
     parameters = [restore.id]
     if not query(connection, "SELECT @@global.local_infile")[0][0]:
-        # Record the change before making it, so that a restore that resumes after a crash knows to undo it.
+        # Record that `local_infile` is being enabled, so that a restore that resumes after a crash disables it again.
         query(connection, f"UPDATE {SCHEMA}.restores SET local_infile = @@server_uuid WHERE id = %s", parameters)
         query(connection, "SET GLOBAL local_infile = ON")
     try:

@@ -101,7 +101,7 @@ class ResultSetReader:
         self._in[: self._unparsed] = self._in[used:total]
 
     def block(self) -> Block:
-        """Return the lines produced so far, and start a new block."""
+        """Return the dump lines produced so far as a `Block`, and empty the output buffer."""
         block = Block(memoryview(self._out)[: self.length], self.rows)
         self.length = self.rows = 0
         return block

@@ -61,7 +61,7 @@ class TableSource:
 
     @property
     def title(self) -> str:
-        """The name to use in messages."""
+        """The name of the table, and of the partition if there is one, for use in messages."""
         return f"{self.schema}.{self.table}" + (f" partition {self.partition}" if self.partition else "")
 
     @property

@@ -39,7 +39,7 @@ SYSTEM_USERS = (
 """Internal accounts of MySQL, the operator and Tiphys. They are not backed up, because every cluster has its own."""
 
 TABLES_PER_QUERY = 200
-"""Number of tables per `information_schema` query. It is limited because a schema may have tens of thousands."""
+"""Maximum number of tables per `information_schema` query, because a schema may have tens of thousands of tables."""
 
 _RowsByTable = dict[str, list[tuple[Any, ...]]]
 

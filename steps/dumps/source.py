@@ -54,7 +54,7 @@ def _read_and_close(stream: Stream) -> bytes:
 
 
 class _DecryptingSource:
-    """Base class for sources. It decrypts files as they are read if the dump is encrypted."""
+    """Base class for reading a dump's files. If the dump is encrypted, files are decrypted as they are read."""
 
     place: str
 

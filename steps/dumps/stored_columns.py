@@ -19,12 +19,12 @@ from steps.mysql.connection import query, quoted, refuses_statement, unquoted
 
 UTC = "+00:00"
 LOOK_SECONDS = 300
-"""Timeout for one table scan that looks for values computed in another time zone.
+"""Timeout for one table scan that checks stored generated columns against a candidate time zone.
 
-A scan that times out is treated as having found no such values.
+A scan that times out is treated as having found no mismatch.
 """
 SEARCH_SECONDS = 900.0
-"""Time limit for finding the time zone of one table."""
+"""Time limit for finding the time zone in which one table's stored generated columns were computed."""
 
 OFFSETS = tuple(
     f"{sign}{minutes // 60:02}:{minutes % 60:02}"

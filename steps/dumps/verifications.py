@@ -72,7 +72,7 @@ def read_verifications(
 
 
 def latest_of(first: Mapping[str, Verification], second: Mapping[str, Verification]) -> dict[str, Verification]:
-    """Combine two results of `read_verifications`."""
+    """Merge two results of `read_verifications`, keeping one verification per backup."""
     shared = {name: max(first[name], second[name], key=_precedence) for name in first.keys() & second.keys()}
     return {**first, **second, **shared}
 

@@ -152,7 +152,10 @@ def quorum_loss(target: Target, evidence: Evidence) -> Proof | None:
 
 
 def new_primary(target: Target, evidence: Evidence) -> GroupSnapshot | None:
-    """Return the first snapshot with a different primary. After an outage, any primary counts."""
+    """Return the first snapshot after the fault that shows a new primary, or None.
+
+    If the fault removed quorum, the old primary also counts as new once it is the primary again.
+    """
     since = evidence.injected_at
     if target.outage:
         quorum_proof = quorum_loss(target, evidence)
@@ -199,7 +202,7 @@ def process_replaced(target: Target, evidence: Evidence) -> Proof | None:
     """Return proof that mysqld was restarted or that its container terminated, or None.
 
     A container that crashed recently is not restarted immediately because of the back-off, so termination alone is also
-    proof. It counts only if the container ID is the one from before the fault.
+    proof. The terminated container must be the one from before the fault.
     """
     container_proof = container_replaced(target.initial_pod, SERVER_CONTAINER, evidence)
     proofs = [container_proof] if container_proof is not None else []

@@ -91,7 +91,7 @@ class Fault:
         return ""
 
     def process(self, context: FaultContext, topology: Topology) -> ServerProcess | None:
-        """Return the primary's mysqld process if the fault must find it again later, or None otherwise."""
+        """Identify the primary's mysqld process, for faults that signal it again later. Other faults return None."""
         return None
 
     def router(self, context: FaultContext) -> PodSample | None:
@@ -110,7 +110,7 @@ class Fault:
         """Ask a running injection to return early. Called from another thread, before `stop`."""
 
     def eviction_records(self) -> list[dict[str, Any]]:
-        """Return one record per evicted pod, for the report."""
+        """Return a record for each pod that the fault evicted. The drill's report lists these records."""
         return []
 
     def has_recovered(self, target: Target, evidence: Evidence) -> bool:
@@ -131,5 +131,8 @@ class Fault:
         return "the injection has finished, and this fault has no lasting effect"
 
     def undo(self, context: FaultContext, previous_state: dict[str, Any]) -> list[str]:
-        """Roll back the fault using the lock's `previous_state`, and return the changes made. Must be idempotent."""
+        """Roll back the fault and return the changes made. Must be idempotent.
+
+        `previous_state` is the state that the drill stored in the cluster lock.
+        """
         return []

@@ -98,7 +98,7 @@ class Freeze(Fault):
         unresponsive_at = unresponsive_since(target, evidence)
         if not evidence.injector_evidence or unresponsive_at is None:
             return None
-        # Use the earlier of SIGSTOP and the first failed sample as the start time, because samples can lag by a second.
+        # The freeze began at SIGSTOP or at the first failed sample, whichever is earlier. Samples can lag by a second.
         first, last = sorted((unresponsive_at, evidence.injector_evidence_at))
         return Proof(first, last, f"{evidence.injector_evidence} and no longer responds")
 
@@ -147,7 +147,7 @@ def _resume(context: FaultContext, pod: str, uid: str, container: str, process: 
 
 
 def _is_same_container(context: FaultContext, pod: str, uid: str, container: str) -> bool:
-    """Return whether the API server reports that a pod still runs the same container."""
+    """Return whether the pod still has the UID `uid` and the container ID `container`."""
     pod_object = context.kube.find("pods", pod)
     current = pod_sample(0.0, pod_object) if pod_object is not None else None
     return current is not None and current.uid == uid and current.container == container

@@ -28,7 +28,7 @@ class Outage(Fault):
     """Description of the impact on clients, shown in the drill's plan."""
 
     def group_preconditions(self, topology: Topology) -> list[str]:
-        """Return an empty list, because an outage does not need a secondary to fail over to."""
+        """Return no reasons to refuse, because an outage does not need a secondary to fail over to."""
         return []
 
     def killed_members(self, topology: Topology) -> Sequence[Member]:

@@ -174,7 +174,7 @@ def policy(context: FaultContext, pod: str) -> Object:
         if owner := owner_of(context.kube, context.run):
             metadata["ownerReferences"] = [owner]
     except (Forbidden, NotFound):
-        pass  # The owner reference is optional, because the undo step or `reap` normally deletes the policy.
+        pass  # Omit the owner reference. The undo step or the `reap` workflow normally deletes the policy anyway.
     selector = {"matchLabels": {POD_LABEL: pod}}
     return {
         "apiVersion": "networking.k8s.io/v1",
@@ -234,7 +234,7 @@ def is_reachable(address: str, *, refused: bool = False) -> bool:
 
 
 def state_at(target: Target, evidence: Evidence, at: float) -> str:
-    """Return the target's first state other than ONLINE at or after the time `at`, as seen by the majority."""
+    """Return the first state other than ONLINE that the majority reported for the target, from the time `at` on."""
     for snapshot in evidence.snapshots:
         if snapshot.at >= at and snapshot.topology.members:
             states = [member.state for member in snapshot.topology.members if member.id == target.server]

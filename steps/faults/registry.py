@@ -102,7 +102,7 @@ class Crash(Fault):
         signal_server(context, target, KILL)
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Return proof of the fault once the process has been replaced and the member has left the group."""
+        """Return proof of the fault once mysqld has exited or restarted and the member has left the group."""
         return _require_group_exit(target, evidence, process_replaced(target, evidence))
 
 
@@ -128,12 +128,15 @@ class RestartContainer(Fault):
         signal_server(context, target, 'kill -15 "$pid"')
 
     def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Return proof of the fault once the process has been replaced and the member has left the group."""
+        """Return proof of the fault once mysqld has exited or restarted and the member has left the group."""
         return _require_group_exit(target, evidence, process_replaced(target, evidence))
 
 
 def _require_group_exit(target: Target, evidence: Evidence, replacement: Proof | None) -> Proof | None:
-    """Return the proof `replacement` once the member has also left the group. Return None until then."""
+    """Return proof that the target terminated and left the group, or None until both have happened.
+
+    `replacement` is the proof that the target's pod or process terminated or was replaced.
+    """
     left_at = left_group_at(target, evidence)
     if replacement is None or left_at is None:
         return None

@@ -8,7 +8,7 @@ from steps.faults.fault import Fault, FaultContext
 from steps.faults.samples import ROUTER_CONTAINER, PodSample, pod_sample
 from steps.mysql.topology import Topology
 
-# The local test platform passes the PID in TIPHYS_MAIN_PID, because its /proc also lists other containers' Routers.
+# The local test platform passes the Router's PID in TIPHYS_MAIN_PID, because /proc there lists other Routers too.
 # On Kubernetes, the script finds the Router by name, because it may be PID 1 or a child of an entrypoint script.
 _SCRIPT = """pid=$TIPHYS_MAIN_PID
 if [ -z "$pid" ]; then
@@ -29,7 +29,10 @@ class RouterKill(Fault):
     removes_member = False
 
     def group_preconditions(self, topology: Topology) -> list[str]:
-        """Return an empty list. No member is affected, and the common safety checks already require ready Routers."""
+        """Return no reasons to refuse, because killing a Router affects no group member.
+
+        The safety checks that run for every fault already require ready Routers.
+        """
         return []
 
     def router(self, context: FaultContext) -> PodSample | None:

@@ -118,7 +118,10 @@ class GroupViewAggregator:
         return GroupSnapshot(sample.end, majority_topology(self._cluster, self._expected, views, unresponsive))
 
     def _add_pods(self, view: View) -> View:
-        """Add pod names to a view's members, including unresponsive ones. Cached, because views rarely change."""
+        """Add the pod name to each member of a group view, even if the member is unresponsive.
+
+        The result is cached, because views rarely change.
+        """
         if view not in self._views_with_pods:
             members = tuple(replace(member, pod=self._pods.get(member.id, "")) for member in view.members)
             self._views_with_pods[view] = replace(view, members=members)

@@ -1,4 +1,4 @@
-"""Creates the Workflows of a game day's drills. Each is created once and found by name after a restart."""
+"""Creates the Workflows of a game day's drills. A restarted step finds them by name instead of recreating them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LABEL = GAME_DAY_LABEL
 """Label on a drill's Workflow that names its game day."""
 
 OWNER_UID = "tiphys.dev/game-day-uid"
-"""Annotation on a drill's Workflow that distinguishes game days with the same name."""
+"""Annotation on a drill's Workflow with the game day's UID, which distinguishes game days with the same name."""
 
 TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
 

@@ -63,12 +63,12 @@ class Record:
         return self.numbers.get("write_downtime_seconds")
 
     def same_cluster(self, uid: str) -> bool:
-        """Return False if the record is from another cluster with the same name. An unknown UID counts as a match."""
+        """Return whether this record belongs to the cluster with this UID. If either UID is unknown, return True."""
         return not uid or self.cluster_uid in ("", uid)
 
     @property
     def counts(self) -> bool:
-        """Whether the record has a reliable write downtime."""
+        """Whether the drill ended in PASS or FAIL and its write downtime was measured."""
         return self.verdict in COMPARABLE_VERDICTS and self.downtime is not None
 
 

@@ -31,7 +31,7 @@ MOST = 20
 
 OUTAGE = "allow-outage"
 FIXED = ("namespace", "cluster", "workflow", "fault", "dry-run", "keep-ledger")
-"""Drill parameters that cannot be set in a game day's list of drills. The game day sets them or has no use for them."""
+"""Drill parameters that users cannot set in a game day, because the game day sets them itself or does not use them."""
 
 NOT_COMPARED = (
     "max-write-downtime-seconds",
@@ -101,7 +101,7 @@ def known_faults() -> list[str]:
 
 
 def read(text: str, *, allow_outage: bool = False) -> list[Entry]:
-    """Parse a list of drills in the format described in the module docstring.
+    """Parse a list of drills, such as ``switchover, freeze:hold-seconds=5``.
 
     Args:
         allow_outage: Whether entries may request faults that remove quorum.
@@ -147,7 +147,7 @@ def _entry(text: str, allow_outage: bool) -> Entry:
             raise BadParameters(f"{key} is set twice")
         parameters[key] = _value(options[key], value)
     if parameters.get(OUTAGE) == "true" and not allow_outage:
-        raise BadParameters(f"the entry sets {OUTAGE}=true, which also requires {OUTAGE}=true on the game day")
+        raise BadParameters(f"this drill sets {OUTAGE}=true, which also requires {OUTAGE}=true on the game day")
     if needs_outage(fault) and parameters.get(OUTAGE) != "true":
         raise BadParameters(
             f"this fault removes quorum, so it must be allowed both in the entry ({fault}:{OUTAGE}=true) and on the "

@@ -115,7 +115,7 @@ class Result:
 
 
 def records_of(state: State, reports: Mapping[int, Mapping[str, Any] | None]) -> dict[int, Record]:
-    """Return the drill history record of each drill that has a report, keyed by drill number."""
+    """Return a history record for each drill that has a report, keyed by the drill's position in the game day."""
     records = {}
     for number, report in reports.items():
         if report is not None:
@@ -229,7 +229,7 @@ def _failures(
 
 
 def _cause(drill: Drill) -> str:
-    """Return the first reason that a drill's report gives for its verdict, to be appended to the drill's summary.
+    """Return the first reason for a drill's verdict from its report. The caller appends it to the drill's summary.
 
     Return an empty string if there is no reason, or if the summary already includes it.
     """

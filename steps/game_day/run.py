@@ -60,7 +60,7 @@ class Rules:
 @options.on_failure
 @options.steady_limit
 @options.drill_limit
-@option("--approved", type=click.BOOL, default=False, help="Whether the game day was approved, including all drills.")
+@option("--approved", type=click.BOOL, default=False, help="Whether the game day and all its drills are approved.")
 def game_day_run(
     namespace: str,
     cluster: str,
@@ -178,7 +178,7 @@ class GameDay:
         return state.looks[after].steady
 
     def _run_drill(self, number: int) -> DrillRun:
-        """Start a drill, or find its existing run, and wait for it to finish."""
+        """Start a drill unless its Workflow already exists, and wait for the drill to finish."""
         from steps.game_day import drill_runs
         from steps.game_day.state import DrillRun
 
@@ -194,7 +194,7 @@ class GameDay:
             self._save()
         self._follow(number, child)
         ended_workflow = self._kube.find("workflows", child.run)
-        # Skip the owner reference if the game day is being deleted, because Kubernetes would delete the drill too.
+        # If the game day is being deleted, do not set it as the drill's owner. Kubernetes would delete the drill too.
         if ended_workflow and (parent := self._parent()) and not parent["metadata"].get("deletionTimestamp"):
             drill_runs.set_owner(self._kube, parent, ended_workflow)
         self._save()
@@ -240,7 +240,7 @@ class GameDay:
                 return
 
     def _stop_child(self, seconds: float) -> str:
-        """Return the reason to stop the running drill now, or an empty string."""
+        """Return the reason why the running drill must be stopped now, or an empty string."""
         limit = self._rules.drill_limit_seconds
         if seconds > limit:
             return f"the drill exceeded its time limit of {limit / 60:.0f} min"
@@ -260,7 +260,7 @@ class GameDay:
         try:
             self._kube.patch("workflows", name, resume_patch(child, {"approve": "YES"}))
         except Conflict:
-            # The run changed after it was read. If it still needs approval, the next poll tries again.
+            # The drill's Workflow changed after it was read. If it still needs approval, the next poll tries again.
             return False
         log("drill-approved", run=name, by=f"the approval of {self.state.game_day}")
         return True
@@ -313,7 +313,7 @@ class GameDay:
 
 
 def _activity(workflow: Object) -> str:
-    """Describe a run's current activity for the log."""
+    """Describe what a drill's Workflow is currently doing, for the log."""
     from steps.kube.workflows import phase_of, running_steps, suspended_nodes
 
     if suspended_nodes(workflow):

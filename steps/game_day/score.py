@@ -60,7 +60,7 @@ def lines(report: Mapping[str, Any], after: SteadyCheck | None, comparison: Comp
         _redundancy(report, inconclusive),
     ]
     if verdict == Outcome.FAIL and all(line.given == line.of for line in budget_lines):
-        # The drill failed for a reason that has no score item, such as a member that could not be checked.
+        # Deduct the redundancy points if no score item explains the FAIL, as when a member could not be checked.
         reason = " ".join(str(reason) for reason in report.get("reasons") or []) or str(report.get("sentence"))
         budget_lines[-1] = Line(budget_lines[-1].title, 0, REDUNDANCY, f"FAIL: {reason}")
     score_lines += budget_lines

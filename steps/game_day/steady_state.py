@@ -40,7 +40,7 @@ def check_steady_state(kube: Kube, cluster: str) -> ClusterStatus:
         lacking.append(f"the group is not fully ONLINE: {facts.topology.summary()}")
     if facts.routers_ready < max(facts.routers_wanted, 1):
         lacking.append(f"{facts.routers_ready} of {facts.routers_wanted} Routers are ready")
-    # Omit the operator's pending work if the primary is unregistered, because a critical finding already reports that.
+    # If the cluster metadata lacks the primary, a critical finding reports it, so omit the operator's pending work.
     if not facts.pending.primary_unregistered:
         lacking += facts.pending.reasons()
     lacking += [f"{finding.check}: {finding.seen}" for finding in judge_facts(facts) if finding.severity == CRITICAL]

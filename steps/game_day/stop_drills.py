@@ -33,7 +33,7 @@ def stop(kube: Kube, run: str) -> None:
                 log("drill-terminated", run=run, why="the drill had not started")
                 return
             except Conflict:
-                pass  # The drill may have started in the meantime, so stop it instead of terminating it.
+                pass  # The drill may have started since it was read, so ask it to stop and roll back instead.
         kube.patch("workflows", run, {"spec": {"shutdown": "Stop"}})
         log("drill-stop-requested", run=run)
     except NotFound:

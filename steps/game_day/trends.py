@@ -26,7 +26,7 @@ def chart(trend: Trend, width: float) -> str:
         drawing.text(
             left - 6, y(value) + 3.5, f"{number(value) if value >= 1 or not value else f'{value:g}'} s", "small", "end"
         )
-    # A single run is centred. Multiple runs are spread evenly from left to right.
+    # Spread the runs evenly across the chart from left to right. If there is only one run, centre its point.
     x = Scale(0, max(len(records) - 1, 1), left + 14, right - 14)
     points = [(x(index) if len(records) > 1 else (left + right) / 2, y(value)) for index, value in enumerate(values)]
     median = trend.comparison.median

@@ -14,7 +14,7 @@ from steps.kube.client import Object
 from steps.s3.bucket import Bucket
 
 GRACE = timedelta(minutes=2)
-"""Lag that is tolerated beyond a binlog archive's limit, so that the schedule has time to restart the archiver."""
+"""Margin added to a binlog archive's maximum lag, so that the schedule has time to restart the archiver."""
 FORK_REPORTED = timedelta(hours=1)
 """Minimum time for which the metrics report that a cluster has diverged from its binlog archive (a fork).
 
@@ -51,7 +51,7 @@ class BinlogStatus:
 
     @property
     def stale(self) -> bool:
-        """Whether the binlog archive lags by more than a restart of the archiver would explain."""
+        """Whether the binlog archive's lag exceeds `max_lag` plus a margin for restarting the archiver."""
         return self.lag > self.max_lag + GRACE
 
     @property
@@ -62,7 +62,7 @@ class BinlogStatus:
     def has_forked(self, now: datetime) -> bool:
         """Return whether the cluster should be reported as having diverged from its binlog archive.
 
-        A divergence is reported for at least `FORK_REPORTED`, and after that until there is a new usable backup.
+        A divergence is reported until `FORK_REPORTED` has elapsed and a new usable backup exists.
         """
         return self.fork is not None and (not self.backup or now - self.fork.found < FORK_REPORTED)
 
@@ -83,7 +83,7 @@ def read_binlog_status(
 
 
 def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> BinlogStatus:
-    """Return the status of a binlog archive, including its lag and the newest backup that it can be replayed onto.
+    """Return a binlog archive's status, including its lag and the newest backup onto which the archive can be replayed.
 
     A backup qualifies even if it is newer than the last archived transaction. In that case the archiver has to catch
     up, and taking another backup would not help.

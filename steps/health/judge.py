@@ -56,7 +56,7 @@ BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
     "tables": data.judge_tables,
     "restores": data.judge_restores,
 }
-"""The basic health checks, keyed by the subject that each one examines. Unlike `DEEP`, they need no `Inspection`."""
+"""The health checks that need only a cluster's `Facts`, keyed by the subject that each one examines."""
 
 
 def _configuration(inspection: Inspection) -> list[Finding]:
@@ -94,7 +94,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "XA transactions": lambda inspection: judge_prepared(inspection.servers),
     "declaration": lambda inspection: list(inspection.declaration),
 }
-"""Checks that need a full `Inspection`, keyed by subject."""
+"""The health checks that need all collected data (an `Inspection`), keyed by the subject that each one examines."""
 
 
 def judge_facts(facts: Facts) -> list[Finding]:

@@ -209,7 +209,7 @@ def judge_writers(facts: Facts) -> list[Finding]:
 
 
 def judge_pods(facts: Facts) -> list[Finding]:
-    """Return a warning with the reason for each pod that is not ready."""
+    """Return a warning for each pod that is not ready. The warning says why."""
     impact, advice = "part of the cluster is not running", "run kubectl describe on that pod"
     findings = []
     for reason in facts.pods:

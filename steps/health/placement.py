@@ -202,7 +202,10 @@ def judge_cordons(placement: Placement) -> list[Finding]:
 
 
 def judge_labels(placement: Placement, topology: Topology) -> list[Finding]:
-    """Compare the pods' role labels with the members' actual roles, unless a server restarted recently."""
+    """Compare the pods' role labels with the members' actual roles.
+
+    The check is skipped if a server restarted recently, because the operator may not have updated the labels yet.
+    """
     changes = [changed for pod in placement.servers if (changed := last_change(pod, SERVER_CONTAINER))]
     is_recent = any((placement.at - changed).total_seconds() < LABELS_SECONDS for changed in changes)
     if topology.primary is None or is_recent:

@@ -21,14 +21,14 @@ WHERE trx_mysql_thread_id = 0 AND trx_started <= CONVERT_TZ(NOW(), @@time_zone, 
 def read_long_prepared(connection: Any, seconds: int = LONG_SECONDS) -> tuple[str, ...]:
     """Return all prepared XIDs of a server if any transaction has been prepared for more than `seconds`.
 
-    The result cannot be limited to the old transactions, because MySQL does not report an age per XID.
+    Recently prepared XIDs are then included too, because MySQL does not report an age per XID.
     """
     xids = read_prepared(connection)
     return tuple(xids) if xids and query(connection, _DETACHED, [seconds]) else ()
 
 
 def judge_prepared(servers: Sequence[Server]) -> list[Finding]:
-    """Return a warning if a server has an old prepared transaction."""
+    """Return a warning if an XA transaction has been in the prepared state for more than `LONG_SECONDS`."""
     xids = sorted({xid for server in servers for xid in server.prepared_xa})
     if not xids:
         return []

@@ -151,7 +151,7 @@ def judge_clocks(servers: Sequence[Server]) -> list[Finding]:
 
 
 def judge_lag(servers: Sequence[Server]) -> list[Finding]:
-    """Warn about servers that are applying an old transaction."""
+    """Warn about lagging servers, which are applying a transaction that is more than `LAG_SECONDS` old."""
     return [
         Finding(
             "lag",

@@ -76,7 +76,7 @@ class _History:
                     self._online.append((name_of(pod), at))
 
     def has_ended(self, sign: Sign, by: datetime | None = None) -> bool:
-        """Return whether a failure was over, which means that the affected server had rejoined the group.
+        """Return whether a failure is over, which means that the affected server has rejoined the group.
 
         A failure of the whole group is over as soon as any server has rejoined.
 
@@ -160,7 +160,7 @@ def _episodes(signs: Sequence[Sign], history: _History) -> list[list[Sign]]:
 
 
 def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
-    """Choose the kind of failure that most likely started an incident, and return the signs of that kind."""
+    """Choose the kind of failure that most likely started an incident, and return the observations of that kind."""
     origins = [sign for sign in episode if sign.kind not in _EFFECTS]
     if episode[0].kind in _EFFECTS:
         origins = [sign for sign in origins if sign.kind not in _REACTIONS or within(sign.at, episode[0].at, 0, 10)]
@@ -169,9 +169,9 @@ def _main_signs(evidence: Evidence, episode: Sequence[Sign]) -> list[Sign]:
     unplanned = [sign for sign in origins if not own_runs.responsible(evidence, sign)]
     if any(sign.kind is not Kind.SHUT_DOWN for sign in unplanned):
         origins = unplanned
-    # Consider only the failures in the first 10 s. Also include a node loss, which Kubernetes detects late.
+    # Consider only failures within 10 s of the earliest one. A node loss always counts, since it is detected late.
     early = [sign for sign in origins if within(sign.at, origins[0].at, 0, 10) or sign.kind is Kind.NODE_LOST]
-    # Rank a server exit of unknown cause above the member's later expulsion from the group.
+    # An unexplained exit of mysqld is a more likely cause than the member's later expulsion from the group.
     exits = [sign for sign in episode if sign.kind is Kind.UNKNOWN and sign.detail != log_signs.LEFT]
     effects = [sign for sign in episode if sign.kind in _EFFECTS]
     kind = min((sign.kind for sign in early or exits or effects), key=lambda kind: kind.rank)
@@ -189,7 +189,7 @@ def _cause(evidence: Evidence, episode: Sequence[Sign], history: _History, *, is
         proof.setdefault(line.partition(": ")[2] if " log of " in line[:16] else line, line)
     primary = history.primary_at(episode[0].at)
     if primary.endswith(":3306") and kind in (Kind.POD_DELETED, Kind.EVICTED) and len(pods) == 1:
-        # The primary's logged address belongs to no current pod, so assume that the deleted pod was the primary.
+        # The primary's address in the logs matches no current pod, so assume that the deleted pod was the primary.
         primary = pods[0]
     others = {s.pod: s.kind for s in reversed(episode) if s.kind not in _EFFECTS and s.pod not in (*pods, "")}
     cause = Cause(

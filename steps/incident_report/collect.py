@@ -177,7 +177,7 @@ def _tail(kube: Kube, run: ContainerRun, previous: bool, limits: tuple[int, int]
         gaps.append(Gap(source, f"The last {lines} lines exceed {most_bytes // 2**20} MiB, so the newest are missing."))
         # Drop the truncated last line, because redaction would not recognize a partial secret.
         return text[: text.rfind("\n") + 1]
-    # The kubelet returns this error as the log's content, with HTTP status 200.
+    # If the kubelet cannot retrieve a log, it returns its error message as the log's content, with HTTP status 200.
     if text.startswith("unable to retrieve container logs"):
         raise StepError(text.strip()[:300])
     if text.count("\n") >= lines:

@@ -44,7 +44,7 @@ def parse(pod: str, log: str) -> Iterator[Line]:
         if (found := _LINE.match(text)) and (at := parse_time(found[1])):
             plugin = _PLUGIN.fullmatch(found[4])
             yield Line(at, pod, found[2].lower(), found[3], plugin[1] if plugin else found[4])
-        # Older servers log a crash without a date, so fall back to the timestamp of the previous line.
+        # Older MySQL versions log a crash without a date, so fall back to the timestamp of the previous line.
         elif (found := _SIGNAL.match(text)) and (crashed := parse_time(found[1]) or at):
             yield Line(max(crashed, at or crashed), pod, "error", "", found[2])
 

@@ -123,7 +123,7 @@ class Evidence:
         return [member.pod for member in self.topology.members if member.role == "PRIMARY" and member.pod in online]
 
     def after(self, first: Evidence) -> Evidence:
-        """Merge in the earlier evidence `first`, to keep the objects and logs that have since disappeared."""
+        """Merge this evidence with an earlier collection, `first`, to keep objects and logs that have disappeared."""
         events = {name_of(event): event for event in (*first.events, *self.events)}
         return replace(
             self,
@@ -164,7 +164,7 @@ def container_statuses(pod: Object) -> list[Object]:
 
 
 def container_runs(pod: Object) -> Iterator[tuple[ContainerRun, bool, Object | None]]:
-    """Yield a tuple for each container run in a pod, if the run's log is still available.
+    """Yield a tuple for each run (execution) of a pod's containers whose log is still available.
 
     The tuple contains the run, whether its log must be requested with `previous=true`, and its `terminated` state (None
     if it is still running).

@@ -33,7 +33,10 @@ def own_lines(log: str, namespace: str, cluster: str) -> str:
     )
 
     def references(line: str) -> set[tuple[bool, bool]]:
-        """Return a (namespace matches, name matches) pair for each namespace-qualified name in a log line."""
+        """Return two booleans for each namespace-qualified name in a log line.
+
+        They say whether the namespace is this cluster's, and whether the name refers to this cluster.
+        """
         found = [match for pattern in (_HOST, _PREFIX, slashed) for match in pattern.finditer(line)]
         return {(match["namespace"] == namespace, bool(own_object.fullmatch(match["name"]))) for match in found}
 

@@ -61,7 +61,7 @@ def describe_exit(container: str, ended: Object) -> str:
 
 
 def _exits(evidence: Evidence) -> Iterator[tuple[Sign, float]]:
-    """Yield a `Sign` for each exit of mysqld, paired with the container's uptime in seconds."""
+    """Yield each exit of mysqld as a `Sign` of failure, paired with the container's uptime in seconds."""
     for pod in evidence.seen_servers:
         for run, _, ended in container_runs(pod):
             if run.container != SERVER or not ended or not (at := parse_time(ended.get("finishedAt"))):
@@ -100,7 +100,7 @@ def _explain_exit(ended: Object, lines: Sequence[error_log.Line]) -> tuple[Kind,
     if code - 128 in _FATAL_SIGNALS:
         return Kind.CRASHED, f"signal {code - 128}", []
     if matching(r"Restart server failed|Clone (Apply|recovery).* restart"):
-        return Kind.NONE, "", []  # The restart that follows a clone is not a failure.
+        return Kind.NONE, "", []  # mysqld restarts after cloning a donor, which is not a failure.
     # The operator sets exit_state_action=ABORT_SERVER, so a member that drops out of the group shuts itself down.
     if matching("The plugin encountered a critical error and will abort"):
         for kind, pattern in ((Kind.REPLICATION_ERROR, log_signs.APPLIER_ERROR), (Kind.EXPELLED, log_signs.EXPELLED)):

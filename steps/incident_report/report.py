@@ -98,7 +98,7 @@ def document(
 
 
 def _expired(evidence: Evidence, cause: Cause) -> Iterator[Gap]:
-    """Yield a `Gap` for the Events and logs that Kubernetes had discarded before they could be collected."""
+    """Yield a `Gap` (missing evidence) for Events and logs that Kubernetes discarded before they were collected."""
     if evidence.at - evidence.since > timedelta(minutes=65):
         yield Gap("Older Events", "By default, Kubernetes keeps Events for one hour.")
     uids = {run.uid for run in evidence.logs}

@@ -32,7 +32,7 @@ _MESSAGES = [
         (r"Failed to establish MySQL client connection in Group|\[GCS\] (Error on open|Error connect)", ROUTINE),
         (r"Insecure configuration|CA certificate|Failed to (initialize TLS|set up SSL)|Neither --relay-log", ROUTINE),
         (r"\[GCS\] (Automatically adding|Shutting down an outgoing)|Storing MySQL user name|.*deprecated", ROUTINE),
-        # This warning is harmless: containers are usually not allowed to call mbind().
+        # The NUMA warning is harmless. It appears because containers are usually not allowed to call mbind().
         (r"Failed to set NUMA memory policy", ROUTINE),
     )
 ]

@@ -62,7 +62,7 @@ def is_cordoned(node: Object) -> bool:
 
 
 def cordon(kube: Kube, name: str, note: Cordon) -> Cordon:
-    """Cordon a node, and record the owning workflow in an annotation. A repeated call keeps the first annotation.
+    """Cordon a node, and record the owning workflow in an annotation. A second call does not rewrite the annotation.
 
     Returns:
         The annotation on the node. Its `before` field is true if the node was already cordoned.

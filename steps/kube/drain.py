@@ -299,7 +299,7 @@ class _BudgetQueue:
             self._request = pool.submit(_evict, kube, self._current, started, self._reason_to_wait)
 
     def cancel(self) -> None:
-        """Cancel the pending eviction request if it has not started."""
+        """Cancel the queued eviction request, unless a thread is already sending it."""
         if self._request is not None:
             self._request.cancel()
 
@@ -349,7 +349,7 @@ def _update(kube: Kube, node: str, evictions: Sequence[Eviction], started: float
     try:
         present = {str(pod["metadata"].get("uid")): pod for pod in pods_on(kube, node)}
     except Temporary:
-        return  # Ignore the error. The next poll lists the pods again.
+        return  # Ignore a temporary failure to list the node's pods, because the next poll tries again.
     now = polling.now() - started
     for eviction in evictions:
         if eviction.removed is None and (pod := present.get(eviction.uid)) is not None:
