@@ -32,13 +32,13 @@ class MovedModules(MetaPathFinder, Loader):
 
     @cached_property
     def table(self) -> dict[str, str]:
-        """The entries of `moved.txt`, as a map from the first column to the second."""
+        """A map from each old name in `moved.txt` to its replacement."""
         lines = self._file.read_text(encoding="utf-8").splitlines()
         return dict(line.split() for line in lines if line and not line.startswith("#"))
 
     @cached_property
     def _modules(self) -> set[str]:
-        """The original import paths of all modules that were moved, or from which a name was moved or renamed."""
+        """The old import path of each module that was moved, or that contained a moved or renamed name."""
         return {old.partition(":")[0] for old in self.table if _is_import_path(old)}
 
     @cached_property
@@ -117,7 +117,7 @@ class _Alias:
 
     def __get__(self, instance: object, cls: type) -> Any:
         if _defining_class(cls, self._old) is not self._owner and self._new in vars(self._owner):
-            # A subclass override reached this alias through `super()`.
+            # Here, a subclass's override has called the old name through `super()`.
             # Use the base class's attribute directly, because a normal lookup would call the override again.
             value = vars(self._owner)[self._new]
             if hasattr(value, "__get__"):
@@ -178,7 +178,7 @@ def _wrap(module: ModuleType, path: str, wrapper: Callable[[_Function, str, Any]
 
 
 def _computed_attribute(name: str, getter: str) -> property:
-    """Return a property that replaces a removed attribute. `getter` is the import path of its getter function."""
+    """Return a property that computes a removed attribute by calling the function at the import path `getter`."""
 
     def get(instance: object) -> Any:
         _warn(f"{name} is deprecated")
@@ -188,7 +188,7 @@ def _computed_attribute(name: str, getter: str) -> property:
 
 
 def _add_aliases(cls: Any, renames: dict[str, str]) -> None:
-    """Add old member names to a class, and to its existing and future subclasses."""
+    """Add aliases for the old names of renamed members to a class, and to its existing and future subclasses."""
     own_hook = vars(cls).get("__init_subclass__")
 
     def init_subclass(subclass: type, /, **options: Any) -> None:
@@ -206,12 +206,12 @@ def _add_aliases(cls: Any, renames: dict[str, str]) -> None:
 
 
 def _link_overrides(cls: type[object], renames: dict[str, str]) -> None:
-    """If a subclass or mixin overrides a renamed member, make both the old and the new name use that override."""
+    """Make both the old and the new name of a renamed class member resolve to a subclass's or mixin's override."""
     for old, new in renames.items():
         defined = vars(_defining_class(cls, old, new))
         if old in defined and not isinstance(defined[old], _Alias):
             if new in defined:
-                # Warn that the override under the old name is ignored. Python shows a RuntimeWarning by default.
+                # The override under the old name is ignored. Report that as a RuntimeWarning, so that users see it.
                 _warn(f"{cls.__name__} defines both {old} and its new name {new}: only {new} is used", RuntimeWarning)
                 continue
             _warn(f"{cls.__name__} overrides {old}, which was renamed to {new}")
@@ -225,7 +225,8 @@ def _link_overrides(cls: type[object], renames: dict[str, str]) -> None:
 def _with_old_keywords(function: _Function, name: str, renames: dict[str, str]) -> _Function:
     """Wrap a function so that it also accepts the old names of its keyword arguments.
 
-    If a call has both names, the old one takes precedence, because `dataclasses.replace` always passes the new one.
+    If a call passes an argument under both names, the old name takes precedence. The reason is that
+    `dataclasses.replace` always adds the field's current value under the new name.
     """
 
     @wraps(function)

@@ -21,7 +21,8 @@ class Clock:
 
     async def sleep_async(self, seconds: float) -> None:
         """Suspend the calling asyncio task for `seconds`."""
-        import asyncio  # Import on demand, because the steps do not use asyncio and it would slow their startup.
+        # Import asyncio only when needed, because the steps do not use it and would start more slowly.
+        import asyncio
 
         await asyncio.sleep(seconds)
 

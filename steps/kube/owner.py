@@ -6,7 +6,7 @@ from steps.kube.client import Kube, Object
 
 
 def owner_of(kube: Kube, workflow: str) -> Object | None:
-    """Return an owner reference to a Workflow, or None if it does not exist."""
+    """Return an owner reference to a Workflow, or None if the Workflow does not exist."""
     for item in kube.all("workflows", fields=f"metadata.name={workflow}"):
         if item["metadata"]["name"] == workflow:
             uid = item["metadata"]["uid"]

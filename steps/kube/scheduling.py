@@ -52,7 +52,7 @@ class Volumes:
 
 
 def unreachable_claims(pod: Object, nodes: Sequence[Object], volumes: Volumes) -> list[str]:
-    """Return the claims of a pod whose volumes are not accessible from any of `nodes`."""
+    """Return the pod's volume claims that cannot be mounted on any of `nodes`."""
     return [
         claim
         for claim, volume in volumes.claims_of(pod)

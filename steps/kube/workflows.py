@@ -155,8 +155,8 @@ def _outputs(node: Object, values: Mapping[str, str]) -> Object:
     supplied = []
     for parameter in outputs["parameters"]:
         if (name := parameter["name"]) in allowed:
-            # Require an explicit value for an enum parameter.
-            # The default of such a parameter is the answer after a timeout, such as rejecting an approval.
+            # Do not fall back to the default of an enum parameter. The user must supply the value.
+            # An enum parameter's default is meant for timeouts. For example, an approval defaults to rejection.
             value = values.get(name, None if allowed[name] else parameter["valueFrom"].get("default"))
             if value is None:
                 raise BadParameters(f"{name} is required; add -p {name}={'|'.join(allowed[name]) or '...'}")

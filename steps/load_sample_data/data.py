@@ -136,7 +136,7 @@ def _careers(rng: Random, first: bool, remaining: int) -> Iterator[tuple[int, in
         row_count = rows_of(service)
         last = position + 1 == len(years)
         if last or remaining - row_count < rows_of(1):
-            # This is the block's last employee. Adjust the number of salary rows so that the block has its exact size.
+            # The last employee of a block gets as many salary rows as the block needs to reach its planned size.
             last_service = service if remaining >= row_count else 1
             yield last_service, last_service + remaining - rows_of(last_service)
             return

@@ -98,7 +98,7 @@ def choose_action(found: SchemaContent, schema: str, wanted: DataSet, replace: b
 
 
 def create_schema(connection: Any, schema: str, wanted: DataSet) -> None:
-    """Drop the schema, recreate it with empty tables, and record the data set in its progress table."""
+    """Drop the schema, recreate it with empty tables, and record the data set's parameters in the progress table."""
     name = quoted(schema)
     query(connection, f"DROP SCHEMA IF EXISTS {name}")
     query(connection, f"CREATE SCHEMA {name} CHARACTER SET utf8mb4")

@@ -45,7 +45,9 @@ def read(cluster: Object) -> ClusterLock | None:
 
 
 def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    """Lock a cluster by writing the journal entry and then the annotation. A workflow can replace its own lock.
+    """Lock a cluster by writing an entry to the lock journal and then annotating the InnoDBCluster.
+
+    A workflow that already holds the lock can call this again to update it.
 
     Raises:
         Refused: Another run holds the lock.
@@ -91,7 +93,7 @@ def release(kube: Kube, cluster: str, workflow: str) -> None:
         lock = None if resource is None else read_annotation(resource)
         if resource is None or lock is None or lock.workflow != workflow:
             return
-        # Make the patch conditional, in case the lock was released and acquired by a new run after we read it.
+        # Make the patch conditional on the resourceVersion, in case a new run has acquired the lock in the meantime.
         patch = {"metadata": {"annotations": {ANNOTATION: None}}}
         with suppress(NotFound):
             kube.patch("innodbclusters", cluster, patch, resource_version=str(resource["metadata"]["resourceVersion"]))
@@ -108,14 +110,14 @@ def try_to_release(kube: Kube, cluster: str, workflow: str) -> None:
 
 
 def locked_message(cluster: str, other: ClusterLock) -> str:
-    """Return the refusal message for a cluster that another run or multi-primary mode has locked."""
+    """Return the refusal message for a cluster that is locked by another run or is in multi-primary mode."""
     if other.fault == multi_primary.NAME:
         return multi_primary.locked_message(cluster, other.workflow, other.since, other.expires)
     return held_message(cluster, other)
 
 
 def now() -> str:
-    """Return the current time in the format in which locks store it."""
+    """Return the current time as an ISO 8601 string in UTC, for use in a cluster lock."""
     return datetime.now(UTC).isoformat(timespec="seconds")
 
 
@@ -132,5 +134,5 @@ def is_stale(lock: ClusterLock, phases: Mapping[str, str], now: datetime) -> boo
         try:
             return datetime.fromisoformat(lock.expires) < now
         except (ValueError, TypeError):
-            return True  # The expiry time is invalid or has no time zone.
+            return True  # Treat the lock as stale if its expiry time is invalid or has no time zone.
     return True

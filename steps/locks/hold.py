@@ -21,7 +21,7 @@ class HeldLock:
     """The cluster lock inside a :func:`hold_lock` block.
 
     Attributes:
-        lock: The stored lock. Its `previous_state` is the state that was saved with it.
+        lock: The stored lock. Its `previous_state` contains the values saved for a retry or a rollback.
         resumed: Whether an earlier attempt of this run acquired the lock, and may have changed the cluster.
         kept: Whether :meth:`keep` was called.
     """
@@ -89,13 +89,13 @@ def hold_lock(
 
 
 def interrupted_run(cluster: Object, workflow: str, runbook: str) -> ClusterLock | None:
-    """Return the cluster's lock if an earlier attempt of this workflow and runbook left it behind, or else None."""
+    """Return the cluster lock if it is still held by an earlier attempt of this workflow and runbook, or else None."""
     lock = cluster_lock.read_annotation(cluster)
     return lock if lock is not None and (lock.workflow, lock.fault) == (workflow, runbook) else None
 
 
 def lock_refusals(cluster: Object, workflow: str) -> list[str]:
-    """Return the reason why a workflow cannot lock an InnoDBCluster, or an empty list if it can."""
+    """Return a list with the reason why a workflow cannot lock an InnoDBCluster, or an empty list if it can."""
     lock = cluster_lock.read(cluster)
     if lock is None or lock.workflow == workflow:
         return []
@@ -103,7 +103,7 @@ def lock_refusals(cluster: Object, workflow: str) -> list[str]:
 
 
 def expiry_time(seconds: float) -> str:
-    """Return the time `seconds` from now, in the format in which locks store it."""
+    """Return the time `seconds` from now as an ISO 8601 string in UTC, for use as a lock's expiry time."""
     return (datetime.now(UTC) + timedelta(seconds=seconds)).isoformat(timespec="seconds")
 
 

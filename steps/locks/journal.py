@@ -48,7 +48,7 @@ def add(kube: Kube, cluster: str, lock: ClusterLock) -> None:
 
 
 def remove(kube: Kube, workflow: str) -> None:
-    """Remove a workflow's entry from the lock journal, if it has one."""
+    """Remove a workflow's entry from the lock journal, if the entry exists."""
     _change(kube, workflow, None)
 
 

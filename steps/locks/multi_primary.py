@@ -21,7 +21,7 @@ from steps.locks.record import held_message, read_annotation
 ANNOTATION = "tiphys.dev/topology"
 """Annotation of the InnoDBCluster that records multi-primary mode."""
 NAME = "multi-primary"
-"""Value of `ClusterLock.fault` in the lock that represents multi-primary mode."""
+"""The value of `ClusterLock.fault` for a cluster that is locked because it is in multi-primary mode."""
 SWITCHING, SETTLED = "switching", "settled"
 
 OPERATOR_LIMITATIONS = (
@@ -98,7 +98,7 @@ def write(kube: Kube, cluster: str, mode: MultiPrimaryMode) -> None:
         lock = read_annotation(resource)
         if lock is not None:
             raise Refused(held_message(cluster, lock))
-        # The patch fails if another run has locked the cluster since it was read, because the resourceVersion changes.
+        # The patch is conditional on the resourceVersion, so it fails if another run has just locked the cluster.
         _patch(kube, resource, json.dumps(asdict(mode), sort_keys=True))
 
     retry_on_conflict(change, f"Annotation {ANNOTATION} of cluster {cluster} could not be written")

@@ -11,7 +11,7 @@ from steps.kube.client import Object
 ANNOTATION = "tiphys.dev/drill"
 """The InnoDBCluster annotation in which the lock is stored."""
 SEEN_PRIMARY = "tiphys.dev/seen-primary"
-"""Annotation that records the primary seen by the last hourly health check. Locking the cluster removes it."""
+"""Annotation with the primary seen by the last hourly health check. Locking the cluster removes the annotation."""
 
 
 @dataclass(frozen=True)

@@ -71,11 +71,11 @@ def write(kube: Kube, cluster: str, files: StoredConfig, previous: Sequence[Stor
 
     Args:
         files: The new settings.
-        previous: The values that the caller expects to replace. Any other stored value is not overwritten.
+        previous: The settings that the caller expects to find. Only these may be overwritten.
 
     Raises:
         Refused: Another client has changed the settings.
-        Temporary: Every attempt conflicted with a concurrent update, or the settings read back differ.
+        Temporary: Every attempt conflicted with a concurrent update, or the settings changed again after the write.
     """
 
     def read_spec() -> tuple[str | None, str]:

@@ -28,10 +28,10 @@ _BOUND_VOLUME = ("volumeName", "dataSource", "dataSourceRef")
 
 
 def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
-    """Return the source's spec adapted to the cluster `name`, and the paths of the omitted fields."""
+    """Return the source cluster's spec adapted for a cluster called `name`, and the paths of the omitted fields."""
     spec = copy.deepcopy(source.spec)
     omitted = [*source.omitted, *_drop_incomplete(spec, source.omitted)]
-    # Do not reuse the source cluster's default service account, because the operator creates one per cluster.
+    # Drop the source cluster's default service account, because the operator creates a new one for each cluster.
     if spec.get("serviceAccountName") == f"{source.name}-sidecar-sa":
         del spec["serviceAccountName"]
     for field in _BOUND_VOLUME:
@@ -52,7 +52,7 @@ def spec_for(source: SourceSpec, name: str) -> tuple[dict[str, Any], list[str]]:
 
 
 def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: str = "") -> Object:
-    """Return the InnoDBCluster for a restore.
+    """Return the InnoDBCluster to create for a restore, based on the source cluster's spec.
 
     Args:
         request: The size, version and labels of the copy. Its `mycnf` is not used.
@@ -60,7 +60,8 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
     """
     resource = new_cluster(name, request)
     plain, spec = resource["spec"], spec_for(source, name)[0]
-    spec.pop("version", None)  # The copy's MySQL version comes from the backup, not from the source cluster's spec.
+    # Drop the source cluster's MySQL version, because the new cluster's version comes from the backup.
+    spec.pop("version", None)
     spec.update({key: plain[key] for key in ("secretName", "instances", "version") if key in plain})
     spec.setdefault("tlsUseSelfSigned", False)
     spec.setdefault("podSpec", plain["podSpec"])
@@ -81,7 +82,7 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
 
 
 def lacking(source: SourceSpec, plain: Object) -> list[str]:
-    """Return the parts of the source cluster's spec that are missing from the InnoDBCluster `plain`.
+    """Return the parts of the source cluster's spec that the InnoDBCluster passed as `plain` does not have.
 
     Parts that `copy_of` never copies, such as the version, are not reported.
     """
@@ -130,7 +131,7 @@ def _drop_incomplete(spec: dict[str, Any], omitted: tuple[str, ...]) -> list[str
         for field in ("containers", "initContainers"):
             for container in list(lookup(pod, field) or ()):
                 path = f"{prefix}.{field}[{container.get('name')}]"
-                # Drop a custom container if some of its values were omitted.
+                # Drop a user-defined container if any of its fields could not be copied from the source cluster.
                 # An incomplete container could crash and keep the pod from becoming ready.
                 if container.get("name") not in _OPERATOR_CONTAINERS and is_incomplete(path):
                     lookup(pod, field).remove(container)
@@ -164,7 +165,7 @@ def _rename_labels(spec: dict[str, Any], old: str, new: str) -> None:
 
 
 def separate_keyring(spec: dict[str, Any], name: str) -> None:
-    """Give the copy its own keyring file, because servers that write to the same file overwrite each other's keys."""
+    """Give a copied cluster its own keyring file, so that it does not overwrite the source cluster's keys."""
     for kind in ("file", "encryptedFile"):
         keyring = lookup(spec, "keyring", kind)
         if keyring and not keyring.get("readOnly") and not {"secret", "configMap"} & set(keyring.get("storage", ())):

@@ -132,7 +132,7 @@ class Connection(MySQLConnection):
         super().__init__(**options)
 
     def _do_handshake(self) -> None:
-        """Read the server's greeting, and reject a server without TLS if verification is required.
+        """Read the server's greeting, and refuse to continue without TLS if the certificate must be verified.
 
         The driver itself would fall back to plain text.
         """

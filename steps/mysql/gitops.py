@@ -72,7 +72,7 @@ def _application(metadata: Object) -> str:
     labels = metadata.get("labels") or {}
     if tracking_id := (metadata.get("annotations") or {}).get(_TRACKING_ID):
         name, _, tracked = str(tracking_id).partition(":")
-        # A tracking ID that names a different object was merely copied, so Argo CD does not manage this cluster.
+        # Ignore an Argo CD tracking ID that refers to a different object, because it was copied from that object.
         if tracked != f"mysql.oracle.com/InnoDBCluster:{metadata.get('namespace')}/{metadata['name']}":
             return ""
     elif _ARGO_CD_LABEL in labels:

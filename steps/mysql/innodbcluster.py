@@ -270,7 +270,7 @@ def claim_name(cluster: str, ordinal: int) -> str:
 
 
 def pod_name(cluster: str, ordinal: int) -> str:
-    """Return the name of a server's pod. A StatefulSet adds and removes pods at the highest ordinal."""
+    """Return the name of the server pod with the given StatefulSet ordinal."""
     return f"{cluster}-{ordinal}"
 
 

@@ -125,8 +125,8 @@ class OldServer:
         """
         self._stop_copying()  # A killed run may have left the replication channel behind.
         self.run(*_UNLOGGED, _DROP_COPIER)
-        # A member with an empty volume replays the whole binary log, and so would recreate the old cluster's metadata.
-        # Log the DROP SCHEMA on the server that bootstraps the group, so that new members replay the DROP too.
+        # A member with an empty volume replays the whole binary log, which recreates the old cluster's metadata schema.
+        # On the server that bootstraps the group, write DROP SCHEMA to the binary log, so that new members replay it.
         logged = f"SET sql_log_bin = {int(starts_group)}"
         self.run(*_UNLOGGED, logged, f"DROP SCHEMA IF EXISTS {METADATA}")
         self.set_password(operator)

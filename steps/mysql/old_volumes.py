@@ -204,7 +204,10 @@ class OldVolumes:
 
 
 def compare(server: OldServer, gtids: Mapping[str, str]) -> dict[tuple[str, str], str]:
-    """Return the missing transactions for each pair of servers. The GTID sets are subtracted on `server`."""
+    """Return, for each pair of pods `(a, b)`, the transactions that `b` has and `a` lacks.
+
+    `server` is used only to compute the differences between the GTID sets.
+    """
     pairs = [(pod, other) for pod in gtids for other in gtids if pod != other]
     if not pairs:
         return {}

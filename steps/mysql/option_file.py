@@ -220,7 +220,7 @@ def has_value(name: str, expected: str, settings: Mapping[str, str]) -> bool:
 
 def rounded(name: str, value: int, settings: Mapping[str, str]) -> int:
     """Round an in-range value as the server would, given its global variables in `settings`."""
-    # The server rounds the size up to a multiple of the chunk size times the number of instances.
+    # The server rounds the buffer pool size up to a multiple of (chunk size * number of buffer pool instances).
     if name == "innodb_buffer_pool_size":
         unit = int(settings.get("innodb_buffer_pool_chunk_size") or 1)
         unit *= int(settings.get("innodb_buffer_pool_instances") or 1)

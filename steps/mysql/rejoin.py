@@ -24,7 +24,7 @@ QUEUE_SQL = (
 def why_not_rejoined(
     snapshot: ClusterSnapshot, original: ServerInstance, method: Method, credentials: Credentials
 ) -> str:
-    """Return why a restarted server is not yet ONLINE and caught up, or an empty string if it is."""
+    """Return why a restarted server is not yet ONLINE and caught up, or an empty string once it is both."""
     pod = next((server for server in snapshot.servers if name_of(server) == original.pod), None)
     if pod is None:
         return f"{original.pod} has no pod yet"
@@ -34,7 +34,7 @@ def why_not_rejoined(
     member, view = snapshot.topology.member_in_pod(original.pod), snapshot.topology.views.get(original.pod)
     if view is None:
         return f"{original.pod} is starting"
-    # The majority may still report the stopped server as ONLINE, so also check the server's own view.
+    # The other members may still report the stopped server as ONLINE, so also ask the server itself for its state.
     own_state = next((peer.state for peer in view.members if peer.id == view.own_id), "")
     if member is None or member.state != "ONLINE" or own_state != "ONLINE":
         return f"{original.pod} is joining the group ({own_state or 'OFFLINE'})"

@@ -250,7 +250,7 @@ class _RollingRestart:
             if not any(refusal in str(error) for refusal in NEWER_PRIMARY_REFUSALS):
                 raise
             # MySQL refuses to promote a member that runs a newer version than the primary.
-            # Restart the primary without a switchover instead.
+            # If MySQL refuses the switchover because of the version, restart the primary without a switchover.
             # The group elects a new primary as soon as the old one has shut down cleanly.
             log("primary-switch-failed", pod=new_primary, was=old_primary, why=str(error))
             self._group_elects = True

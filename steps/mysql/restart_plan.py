@@ -81,7 +81,7 @@ def last_failure(pod: Object) -> str:
 
 
 def crash_count(pod: Object) -> int:
-    """Return how many times a pod's mysqld has exited, or 0 if its last exit was not a failure."""
+    """Return how many times a pod's mysqld has exited. Return 0 unless the last exit was a failure."""
     server = _server(pod)
     has_ended = bool((server.get("state") or {}).get("terminated"))
     return int(server.get("restartCount") or 0) + has_ended if _exit_code(pod) else 0
@@ -152,13 +152,16 @@ def _reversed(pod: str) -> tuple[int, ...]:
 
 
 def preferred_primary(candidates: Sequence[Member], weights: Mapping[str, int], queued: Mapping[str, int]) -> str:
-    """Return the pod that :func:`steps.mysql.election.choose_primary` selects, or an empty string."""
+    """Return the pod name of the best candidate for primary, or an empty string if there are no candidates."""
     best = choose_primary(candidates, weights, queued)
     return best.pod if best else ""
 
 
 def too_few_servers(servers: int) -> list[str]:
-    """Return a refusal if a cluster of this size cannot restart without an outage, and otherwise an empty list."""
+    """Return a list with the refusal message if a cluster has too few servers to restart without an outage.
+
+    The list is empty if the cluster has at least three servers.
+    """
     if servers >= 3:
         return []
     risk = (

@@ -57,7 +57,7 @@ def issue(subject: str, names: list[str]) -> dict[str, str]:
         .public_key(ca_key.public_key())
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
     )
-    # Allow client authentication too, because a member uses this certificate as a client when it joins the group.
+    # Allow client authentication too, because a joining member also presents this certificate as a TLS client.
     usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
     server = (
         base.subject_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, subject)]))

@@ -47,7 +47,7 @@ class SourceSpec:
         spec: The fields of its spec that are in `FIELDS`.
         environment: Value of its environment label, or empty if it has none.
         drills: "allowed" or "forbidden".
-        omitted: Paths of the fields and values that the source has and `spec` lacks.
+        omitted: Paths of the source cluster's fields and values that were left out of `spec`.
     """
 
     name: str

@@ -12,7 +12,7 @@ _PUBLIC_VARIABLE = re.compile(
 )
 """Environment variables that are known not to be secret. The inline values of all other variables are removed."""
 _FREE_TEXT = ("command", "args", "httpHeaders", "rawConfig")
-"""Fields that are always removed, because passwords in them cannot be detected."""
+"""Spec fields that are always removed, because they contain free text in which a password cannot be detected."""
 _INDIVISIBLE = ("livenessProbe", "readinessProbe", "startupProbe", "lifecycle", "options", "bootstrapOptions")
 """Fields that are kept or removed as a whole, because removing a part would invalidate them or change their meaning."""
 _USER_MAPS = ("podAnnotations", "annotations", "volumeAttributes", "options")

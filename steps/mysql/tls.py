@@ -102,7 +102,7 @@ def trust_for(kube: Kube, cluster: Object) -> Trust | None:
         key = next((key for key in CA_KEYS if key in values), None)
         if key is None:
             raise Refused(f"{problem} has no CA (its keys: {', '.join(sorted(values)) or 'none'}). {fix}")
-        # Strip non-ASCII characters, which can occur in a bundle's comments and which the `ssl` module rejects.
+        # Strip non-ASCII characters, which can occur in the comments of a CA bundle and which the `ssl` module rejects.
         authority = values[key].encode("ascii", "ignore").decode()
         verifying_context(authority)
     except NotFound as error:

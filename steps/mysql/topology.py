@@ -182,7 +182,7 @@ def majority_topology(
     if not majorities:
         return Topology(cluster, expected, views=views, unreachable=unreachable)
     # Two groups can each have a majority, for example if a server bootstrapped its own group.
-    # Use the larger of the two groups. If they are the same size, report that there is no majority.
+    # Use the largest group that has a majority. If two groups tie for largest, report that there is no majority.
     majorities.sort(key=lambda pair: len(pair[0]), reverse=True)
     if len(majorities) > 1 and len(majorities[0][0]) == len(majorities[1][0]):
         return Topology(cluster, expected, views=views, unreachable=unreachable)

@@ -1,7 +1,7 @@
 """The `drain-node` fault, which cordons and drains a node and uncordons it after `hold-seconds`.
 
 :mod:`steps.node_drain_drill.inventory` lists the node's pods for the safety checks and the dry run. The request that
-cordons the node also annotates it with the drill's name, so that the undo step can find it.
+cordons the node also annotates it with the drill's name, so that the undo step can find the node.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class DrainNode(Fault):
         self._inventory, self._options = inventory, options
         self._stopped = threading.Event()
         self._evictions: list[Eviction] = []
-        # The drain removes a member only if the node has a server pod. A Router's node may have none.
+        # The drain removes a member only if a server pod runs on the node. A Router's node may have no server pod.
         self.removes_member = bool(inventory.servers)
         owner = "Router" if inventory.router else "primary" if inventory.is_primary else "secondary"
         article = "a" if inventory.router else "the"
@@ -95,7 +95,7 @@ class DrainNode(Fault):
         return reasons
 
     def _owns(self, note: cordon.Cordon) -> bool:
-        """Return whether this drill created a cordon.
+        """Return whether this drill cordoned the node, according to the node's cordon annotation.
 
         The namespace is compared too, because scheduled runs in different namespaces can have the same name.
         """
@@ -114,7 +114,7 @@ class DrainNode(Fault):
         return reasons
 
     def describe(self, target: Target) -> str:
-        """Summarize the drain. :mod:`steps.node_drain_drill.plan` builds the detailed plan for the dry run."""
+        """Summarize the planned drain in one sentence."""
         return sentence(self._inventory, self._options, self.seconds, hands_over=self.hands_over)
 
     def detection_timeout(self, target: Target) -> float:
@@ -125,7 +125,7 @@ class DrainNode(Fault):
         return self.seconds + 60.0
 
     def target_member(self, topology: Topology) -> Member:
-        """Return the member on the node, or the primary if the target is a Router's node."""
+        """Return the member on the node to drain, or the primary if the drill targets a Router."""
         return self._inventory.member
 
     def router(self, context: FaultContext) -> PodSample | None:
@@ -153,7 +153,7 @@ class DrainNode(Fault):
         )
 
     def _without_colocated(self, topology: Topology) -> Topology:
-        """Return the topology without the members that share a node with the target member."""
+        """Return the topology without the other members on the target member's node."""
         inventory = self._inventory
         members = tuple(
             member

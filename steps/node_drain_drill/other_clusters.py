@@ -42,7 +42,7 @@ def _cluster_of(pod: Object) -> Key | None:
 
 
 def recently_restarted(servers: Iterable[Object], now: datetime) -> str:
-    """Describe a server pod that may be out of its group, because it is not ready or has just restarted.
+    """Describe the first server pod that is not ready or has just restarted, and so may not be in its group.
 
     Return an empty string if there is no such pod.
     """

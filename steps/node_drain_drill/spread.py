@@ -37,7 +37,7 @@ class ColocatedMember:
         pod: Pod name of the member to move, which is never the primary.
         node: The shared node.
         beside: Pod names of the other members on that node.
-        now: The member's node after it was evicted again. Empty if it was not.
+        now: The member's new node, after an eviction that was meant to move it. Empty if no such eviction took place.
         seconds: Time from that eviction until the group was fully ONLINE.
         why_not: Reason why the member still shares the node. Empty if it was moved.
         advice: Recommended action, if any.

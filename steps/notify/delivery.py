@@ -49,8 +49,8 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
     """Queue the messages that `evaluate` produces, and deliver them.
 
     Args:
-        backlog: Whether to deliver the whole queue. If false, only the messages about problems that `evaluate` has
-            just reported are delivered.
+        backlog: Whether to deliver the whole queue. If false, delivery is limited to the problems that `evaluate` has
+            just reported.
     """
     ids = [destination.id for destination in settings.destinations]
 
@@ -60,10 +60,11 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
         state.queue += [Queued(uuid.uuid4().hex[:12], message, list(ids)) for message in rules.messages]
         for item in state.queue:
             if set(item.waiting) - set(ids):
-                # A destination URL was changed or removed, so resend to all current destinations that lack the message.
+                # A destination URL was changed or removed since this message was queued.
+                # Send the message to every current destination that has not received it.
                 item.waiting = [each for each in ids if each not in item.sent]
         wanted = {message.key for message in rules.messages}
-        # Skip a problem while another pod is sending a message about it, so that its messages arrive in order.
+        # Skip a problem while another pod is sending a message about it, so that the messages stay in order.
         busy = {item.message.key for item in state.queue if item.claimed_until > stamp(now)}
         mine = [
             item for item in state.queue if item.message.key not in busy and (backlog or item.message.key in wanted)

@@ -40,7 +40,10 @@ wait up to two hours for approval.
 """
 
 STEADY = timedelta(minutes=10)
-"""How long a binlog archiver must keep running to count as recovered. An archiver never ends in phase Succeeded."""
+"""How long a binlog archiver must keep running before its earlier failure is considered resolved.
+
+A successful run cannot be used as the signal, because an archiver never ends in phase Succeeded.
+"""
 
 LOOK_BACK = timedelta(hours=1)
 """Overlap between consecutive periodic checks of all runs. It allows for clock skew and late status updates by Argo."""
@@ -73,7 +76,7 @@ class Rules:
         active = [run for run in runs if not run.finished]
         waiting = {self._approval(run) for run in active} | {self._stuck(run) for run in active}
         for key, condition in list(self.state.conditions.items()):
-            # Do not resolve a problem seen in the last minute, because its run may be missing from the `runs` list.
+            # Keep a problem open if it was seen in the last minute, because its run may be too new to be in `runs`.
             is_settled = condition.last < self._ago(timedelta(minutes=1))
             if key.startswith(("approval/", "pending/")) and key not in waiting and is_settled:
                 self._wait_ended(key, condition, runs)
@@ -103,7 +106,7 @@ class Rules:
         self.messages.append(message)
 
     def _ended(self, run: Run, failures: Sequence[Run]) -> None:
-        # Track a run's failure separately from its success, because the exit handler can fail after a success.
+        # Use separate keys for a run's success and failure, because the exit handler can fail after the run succeeded.
         seen = f"{run.id}!" if run.has_failed else run.id
         if seen in self.state.seen or run.template == TEST_TEMPLATE:
             return
@@ -114,7 +117,7 @@ class Rules:
         if run.has_failed and not only_findings:
             self._failed(run, at)
             return
-        # Do not report a recovery if the same runbook has failed again since this run.
+        # Do not report that a runbook has recovered if a later run of it has already failed.
         later = {other.key("failed") for other in failures if other.finished > at}
         if run.key("failed") in later and not has_findings:
             return
@@ -123,7 +126,8 @@ class Rules:
             message = self.wording.incident(run)
             self._tell(self._occurred(message.key, run.cluster, at), message)
         elif not (has_recovered or has_findings or run.game_day):
-            # `notify-successes: on` skips runs without a cluster, because scheduler runs succeed every few minutes.
+            # With `notify-successes: on`, report only the runs that target a cluster.
+            # Scheduler runs have no cluster, and reporting their successes would send a message every few minutes.
             wanted = self.settings.successes
             if run.runbook in wanted or run.template in wanted or ("on" in wanted and run.cluster):
                 self.messages.append(self.wording.success(run))
@@ -157,7 +161,7 @@ class Rules:
         health = run.checked_clusters
         clusters = {str(item.get("cluster")) for item in run.critical_findings} | set(health)
         if run.runbook == "check-all-clusters" and not run.has_failed:
-            # Also evaluate every cluster that has an open problem, so that a deleted cluster's problem is resolved.
+            # Include every cluster that has an open problem, so that the problem is resolved if the cluster is gone.
             clusters |= {condition.cluster for condition in self.state.conditions.values()}
         for cluster in sorted(filter(valid_name, clusters)):
             key = f"critical/{cluster}"
@@ -190,18 +194,24 @@ class Rules:
         return bool(run.critical_findings)
 
     def _approval(self, run: Run) -> str:
-        """Report a run that is waiting for approval. Return the key of its `Condition`, or an empty string."""
+        """Report a run that is waiting for approval.
+
+        Return the key of the problem in the notification state, or an empty string if there is nothing to report.
+        """
         forms = [node for node in suspended_nodes(run.workflow).values() if not _is_pause(run, node)]
-        # Do not request approval for the drills of a game day, because the game day approves them.
+        # Do not request approval for a drill that is part of a game day, because the game day approves its drills.
         if not forms or run.game_day or run.spec.get("shutdown"):
             return ""
         return self._waiting(run, self.wording.approval(run, f"approval/{run.name}", forms[0]))
 
     def _stuck(self, run: Run) -> str:
-        """Report a run or step that has been pending too long. Return its `Condition` key, or an empty string."""
+        """Report a run or step that has been pending for too long.
+
+        Return the key of the problem in the notification state, or an empty string if there is nothing to report.
+        """
         if run.spec.get("suspend"):
             return ""
-        # Check all nodes, including the `notify` pod, because the run cannot end while that pod is pending.
+        # Check all Workflow nodes, including the `notify` pod, because a pending `notify` pod also blocks the run.
         waits = sorted(
             (str(node.get("startedAt") or run.created), str(node.get("message") or "Its pod has not started."))
             for node in nodes_of(run.workflow).values()
@@ -231,15 +241,15 @@ class Rules:
         what = f"The run {name} {'was deleted' if run is None else f'is now in phase {run.phase}'}."
         fields = {"cluster": condition.cluster, "at": stamp(self.now)}
         message = self.wording.message(run, key, RECOVERY, f"{title} is no longer {state}", what, **fields)
-        # If the run failed, do not send users a recovery message, because the failure gets its own message.
+        # If the run failed, do not announce that it is no longer waiting, because the failure gets its own message.
         self.messages.append(replace(message, silent=run is not None and run.has_failed))
 
 
 def _due_times(runs: Sequence[Run]) -> dict[str, str]:
-    """Return the time from which each run can be reported, by run ID. An empty string means that it is not due.
+    """Return, by run ID, the earliest time at which each run may be reported, or "" if it must not be reported now.
 
-    A run is normally due when it ends. A failed drill of a game day is due only once the game day has passed or was
-    deleted. If the game day fails too, its own notification covers the drill.
+    A run is normally reported when it ends. A failed drill that is part of a game day is reported only after the game
+    day has succeeded or was deleted. If the game day fails too, its own notification covers the drill.
     """
     by_name = {run.name: run for run in runs}
     due = {run.id: run.finished for run in runs}

@@ -141,7 +141,10 @@ class Run:
         return f"{self.subject} on {self.cluster}" if valid_name(self.cluster) else self.subject
 
     def key(self, kind: str) -> str:
-        """Return the key under which a problem is stored. Runs with the same `subject` and cluster share a key."""
+        """Return the key that identifies a problem in the notification state.
+
+        Runs with the same `subject` and cluster get the same key.
+        """
         return "/".join(filter(None, [kind, valid_name(self.cluster), "-".join(re.findall(r"[\w.]+", self.subject))]))
 
     @cached_property

@@ -29,7 +29,7 @@ TEST_KEY = "test"
 PAGERDUTY_HOSTS = {"us": "https://events.pagerduty.com", "eu": "https://events.eu.pagerduty.com"}
 
 _MENTION = re.compile(r"(?<=@)(?=(?:everyone|here|channel|all|room)\b)|(?<=<)(?=at>|@)", re.IGNORECASE)
-"""Matches the position at which to break up a mention such as `@channel`, so that it notifies no one.
+"""Matches the position at which to split a chat mention such as `@channel`, so that the mention pings no one.
 
 Escaping is not enough, because Apprise and chat services recognize mentions even in escaped text.
 """

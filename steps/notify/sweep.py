@@ -99,7 +99,7 @@ def sweep(kube: Kube, list_runs: Callable[[], Sequence[Object]], now: datetime |
         return template is not None and _is_labelled(template)
 
     def is_ours(run: Run) -> bool:
-        # Fall back to the run's own spec, because an invalid or pending run may have no stored template spec.
+        # Fall back to the run's `spec`, because an invalid or pending run may have no `storedWorkflowTemplateSpec`.
         templates = (run.status.get("storedWorkflowTemplateSpec") or run.spec).get("templates") or []
         if TRIGGER_LABEL in run.labels or _is_labelled(run.workflow):
             return True

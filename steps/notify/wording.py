@@ -59,7 +59,7 @@ class Wording:
         return {"run": self.command(f"logs {run.name}"), "report": report}
 
     def failure(self, run: Run, history: str = "") -> Message:
-        """Describe a run that failed. `history` describes earlier failures of the same kind."""
+        """Build the message for a failed run. `history` is a text about earlier failures of the same kind."""
         shutdown, message = run.spec.get("shutdown"), str(run.status.get("message") or "")
         reasons = [f"{item.step}: {item.reason}" if item.step != run.runbook else item.reason for item in run.failures]
         why = " ".join(reasons) or message or "Argo gave no reason."

@@ -170,7 +170,7 @@ def as_text(value: Any) -> str:
 
 
 def describe(option: click.Option) -> Parameter:
-    """Build the `Parameter` for a click option from its type."""
+    """Build the `Parameter` that describes a click option."""
     kind, text = "text", None
     enum: tuple[str, ...] = ()
     minimum = maximum = None

@@ -82,7 +82,7 @@ class Donor(ThreadingTCPServer):
         return next((Stage(playback.stage).name for playback in reversed(self.playbacks.copy().values())), "")
 
     def check(self) -> None:
-        """Raise `failure` if it is set."""
+        """Raise the error that occurred while reading the backup, if there was one."""
         if failure := self.failure:
             raise failure
 
@@ -189,7 +189,7 @@ class _Session(source_server._Session):
             while (request := link.receive())[0] != Request.EXIT:
                 self._dispatch(link, request[0], request[1:])
                 link.send(bytes([Response.COMPLETE]))
-            # Cancel the playback, or the recipient's other connections would keep waiting for this connection.
+            # Stop sending the backup, or the recipient's other connections would keep waiting for this closed one.
             if self._playback:
                 self._playback.cancel()
             link.send(bytes([Response.COMPLETE]))

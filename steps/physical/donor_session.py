@@ -53,7 +53,7 @@ def end_session(connection: Any, session_id: int, what: str) -> None:
 
     if holder(connection, CLONE_LOCK) != session_id:
         return
-    # Also kill the clone's additional connections, because the main session waits for them.
+    # Also kill the clone's additional connections, because the main session cannot end while they are open.
     # Unless it is killed, a connection that is blocked in a write stays open until `net_write_timeout` expires.
     for (victim,) in [(session_id,), *query(connection, _HELPERS)]:
         try:

@@ -44,7 +44,10 @@ SELECT
   (SELECT MIN(id) FROM information_schema.processlist WHERE state LIKE 'Waiting for clone%'),
   (SELECT MIN(id) FROM information_schema.processlist WHERE state = 'altering table')
 """
-"""Query for the number of refused clone requests, the current LSN, a blocked thread, and a thread that alters a table.
+"""Query for the donor's status during a backup.
+
+It returns four values: the number of refused clone requests, the current LSN, the ID of a thread that the clone blocks,
+and the ID of a thread that is altering a table.
 
 If the server keeps no error statistics, each recovering member counts as a refused request. Blocked threads are read
 from `information_schema`, because the Performance Schema's process list does not show waits for a clone.
@@ -108,7 +111,8 @@ class Monitor:
         if Stage.PAGE_COPY not in stages:
             self._archive_start = lsn
         elif Stage.REDO_COPY not in stages:
-            # An index build waits for the end of this stage, often in a helper thread that the process list omits.
+            # An index build blocks until the PAGE_COPY stage ends, often in a thread that the process list omits.
+            # During PAGE_COPY, treat any thread that is altering a table as blocked by the backup.
             blocked = blocked or altering
             limit = max(REDO_BYTES, REDO_SHARE * stages[Stage.FILE_COPY].estimate)
             if lsn - self._archive_start > limit:

@@ -64,7 +64,10 @@ class Playback:
             self._changed.notify_all()
 
     def play(self, link: Link, task: int, stage: int) -> None:
-        """Send one connection's share of the backup. Task 0 also sends the file lists and changes the stage."""
+        """Send the part of the backup that goes over one of the recipient's connections.
+
+        The first connection (task 0) also sends the file lists and advances the clone to its next stage.
+        """
         link.send(protocol.descriptor(Kind.TASK, struct.pack(">III", task, 0, 0)))
         while stage != Stage.DONE:
             if task == 0:
@@ -123,7 +126,7 @@ class Playback:
         return self._backup.manifest.files[item.name].data_bytes or 0
 
     def _data(self) -> Iterator[bytes]:
-        """Read the queued S3 objects of the current clone stage, and yield the frames that the recipient lacks."""
+        """Read the S3 objects of the current clone stage, and yield the data that the recipient does not have yet."""
         pending, finished = self._pending, self._finished_chunks
         while True:
             try:
@@ -143,7 +146,10 @@ class Playback:
             self.sent += size
 
     def _send(self, link: Link, stage: int, frames: Iterable[bytes]) -> None:
-        """Send frames to the recipient. A background thread prefetches them, and keep-alives are sent if S3 is slow."""
+        """Send frames of the backup to the recipient.
+
+        A background thread prefetches the frames from S3. If S3 is slow, keep-alives are sent in the meantime.
+        """
         ready: queue.Queue[bytes | Exception | None] = queue.Queue(PREFETCH_FRAMES)
         ended = threading.Event()
 

@@ -34,14 +34,14 @@ A stage that would need more objects uses larger ones instead.
 READ_SECONDS = 600.0
 
 _OPENING = struct.pack("<II", protocol.VERSION, 300 | 1 << 31)
-"""The start of an INIT or ATTACH request, which consists of the protocol version and the DDL timeout.
+"""The first two fields of an INIT or ATTACH request: the protocol version and the DDL timeout.
 
 The timeout's highest bit is set so that the donor does not block DDL.
 """
 
 
 class Store(Protocol):
-    """The destination of a recording."""
+    """The storage to which the S3 objects of a physical backup are uploaded."""
 
     def upload(self, name: str) -> Upload: ...
 
@@ -82,7 +82,7 @@ class Recorder:
         self._lock = threading.Lock()
 
     def run(self, connection: Any) -> Recording:
-        """Record a clone through `connection`, which becomes the session that owns the operation on the donor.
+        """Record a clone through `connection`, which becomes the clone's main session on the donor.
 
         Raises:
             UnknownFormat: The donor's protocol is not supported.
@@ -117,7 +117,10 @@ class Recorder:
         return Recording(version, pairs(Response.SETTING), pairs(Response.PLUGIN), self.stages, objects)
 
     def abort(self, error: BaseException) -> None:
-        """Close all connections. `run` raises the first error after the current uploads have ended."""
+        """Abort the recording by closing all connections to the donor.
+
+        `run` waits for the current uploads to end, and then raises the first error that occurred.
+        """
         self.failure = self.failure or error
         for link in list(self._links):
             link.interrupt()
@@ -181,7 +184,8 @@ class Recorder:
                     current = None
             self._finish(current)
         except BaseException as error:
-            self.abort(error)  # Abort the clone first to free the donor, because S3 may be slow to discard the upload.
+            # Abort the clone before discarding the S3 upload, so that a slow S3 request does not hold up the donor.
+            self.abort(error)
             if current:
                 current.discard()
             raise
@@ -240,7 +244,7 @@ class Recorder:
                 for helper in self._helpers:
                     helper.start()
             return
-        # Open a new session for each acknowledgement. An idle one would exceed `wait_timeout` during a long stage.
+        # Open a new session for each acknowledgement, because an idle session could time out during a long stage.
         with self._dial() as connection:
             link, body = self._switch(connection), state._replace(flags=protocol.ACKNOWLEDGE).encode()[3:]
             link.call(Request.ACK, bytes(4) + self._locator + struct.pack("<I", len(body)) + body)
@@ -295,7 +299,7 @@ class _Object:
         return self._used >= FRAME_BYTES
 
     def reserve(self, size: int) -> memoryview:
-        """Extend the frame by `size` bytes, which the caller must fill."""
+        """Extend the current frame by `size` bytes, and return a view of those bytes for the caller to fill."""
         start, self._used = self._used, self._used + size
         if self._used > len(self._frame):
             previous, self._frame = self._frame, memoryview(bytearray(2 * self._used))

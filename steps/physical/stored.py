@@ -41,7 +41,10 @@ _CREDENTIALS = "credentials"
 
 
 class DamagedObject(StepError):
-    """An object of a backup is missing or fails authentication. `name` is its name in the backup's folder."""
+    """An S3 object of a physical backup is missing or fails its integrity check.
+
+    `name` is the object's name within the backup's folder.
+    """
 
     def __init__(self, place: str, name: str, problem: str) -> None:
         super().__init__(f"The object {name} {problem}, so {place} cannot be restored. Use a different backup.")

@@ -141,7 +141,7 @@ def _write(backup: PhysicalBackup, files: _Files, target: Path, parallel: int, a
     for file in files.values():
         complete(file)
     # Create the marker files that make the server treat the directory as a clone.
-    # Create mysql/ last, so that a server cannot start on an incomplete directory.
+    # Create the `mysql` directory last, so that a server cannot start on an incomplete data directory.
     (target / "#clone").mkdir(mode=0o700)
     for marker in ("#status_fix", "#replace_files"):
         (target / "#clone" / marker).touch(mode=0o600)
@@ -161,16 +161,16 @@ def _write_frame(frame: bytes, files: _Files, target: Path) -> None:
 
 
 def _first_page(file: _File, page_size: int, version: str) -> bytearray:
-    """Build the first page of a new tablespace, with only the header set.
+    """Build the first page of a new tablespace, filling in only its header.
 
-    Crash recovery fills in the rest from the redo log.
+    Crash recovery rebuilds the rest of the page from the redo log.
     """
     page = bytearray(file.page_size(page_size))
     major, minor, patch = map(int, version.partition("-")[0].split("."))
     struct.pack_into(">II", page, 8, major * 10000 + minor * 100 + patch, 1)
     struct.pack_into(">II", page, 34, file.space, file.space)
     struct.pack_into(">I", page, 54, file.space_flags)
-    if file.space_flags >> 1 & 15:  # A ROW_FORMAT=COMPRESSED page has a different checksum.
+    if file.space_flags >> 1 & 15:  # InnoDB uses a different checksum formula for ROW_FORMAT=COMPRESSED pages.
         page[:4] = (_crc32c(page[4:16]) ^ _crc32c(page[24:26]) ^ _crc32c(page[34:])).to_bytes(4, "big")
     else:
         page[:4] = page[-8:-4] = (_crc32c(page[4:26]) ^ _crc32c(page[38:-8])).to_bytes(4, "big")

@@ -38,12 +38,15 @@ GRACE = timedelta(days=1)
 It allows for slow uploads, inactive archivers, and replication lag on the member from which a backup is taken.
 """
 TOMBSTONE = "removing"
-"""Name of the marker object that is placed in a binlog history's folder while the whole history is being deleted."""
+"""Name of the marker object that shows that a whole folder of archived binlogs is being deleted."""
 
 
 @dataclass
 class PrunedHistory:
-    """The result of pruning one binlog history: how much was (or would be) deleted, and why the rest is kept."""
+    """The result of pruning one archived binlog history: the amount deleted, and why the rest is kept.
+
+    In a dry run, the counts say what would be deleted.
+    """
 
     history: str
     reason: str = ""
@@ -56,7 +59,7 @@ class PrunedHistory:
 class _Needs:
     """The backups for which binlogs must be kept.
 
-    `pending` holds the start time of each unfinished or unreadable backup, because its GTID set is unknown.
+    The GTID set of an unfinished or unreadable backup is unknown, so `pending` records the backup's start time instead.
     """
 
     backups: Sequence[Backup]
@@ -66,7 +69,7 @@ class _Needs:
 def prune_binlogs(
     bucket: Bucket, namespace: str, cluster: str, *, created: datetime | None, dry_run: bool, gone: Collection[str] = ()
 ) -> list[PrunedHistory]:
-    """Prune all binlog histories stored under a cluster name.
+    """Prune the archived binlogs of every cluster, current or deleted, that has had the name `cluster`.
 
     Args:
         created: Creation time of the cluster that currently has this name, or None if there is none.
@@ -95,14 +98,14 @@ def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[s
         *(backup.name for backup in catalog.backups),
         *(backup.name for backup in catalog.unfinished if not backup.ours),
         *(backup.name for backup in catalog.unfinished if backup.namespace not in ("", namespace)),
-        # Ignore abandoned backups with no known owner. They are never removed, and would block pruning forever.
+        # Ignore abandoned backups with no known owner. They are never removed, so they would pin binlogs forever.
         *(
             backup.name
             for backup in catalog.unfinished
             if catalog.at - backup.newest >= GRACE and not ownership.owns(backup.namespace, backup.unprefixed)
         ),
     }
-    # Also list the backup folders, because the catalog can miss a backup that finishes during the catalog scan.
+    # Also list the backup folders, because the catalog can miss a backup that finishes while the catalog is being read.
     for name in {*unfinished, *catalog.unreadable, *bucket.own.folders(f"{layout.FOLDER}/")} - settled:
         match = BACKUP_NAME.fullmatch(name)
         if match and match["cluster"] == cluster and (name in unfinished or bucket.keys(layout.backup_prefix(name))):
@@ -112,7 +115,7 @@ def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[s
 
 
 class _Pruner:
-    """Prunes one binlog history, which may be stored both under the bucket's key prefix and outside it."""
+    """Prunes the archived binlogs of one GTID history, both under the bucket's key prefix and outside it."""
 
     def __init__(self, bucket: Bucket, name: str, now: datetime, dry_run: bool) -> None:
         self._bucket, self._prefix, self._dry_run = bucket, f"{FOLDER}/{name}/", dry_run
@@ -150,7 +153,7 @@ class _Pruner:
             self._truncate(search, needed[self._result.reason])
 
     def _truncate(self, search: PieceSearch, needed: int) -> None:
-        """Delete the binlog pieces before piece `needed`, except the one that immediately precedes it.
+        """Delete the archived binlog pieces (segments) that are older than piece `needed - 1`.
 
         The newest piece is never deleted, because the archiver resumes from it.
         """
@@ -165,7 +168,7 @@ class _Pruner:
         expected = 2 * ((start - search.start.piece) or (start - deleted_before))
 
         def delete_pieces(layer: Bucket) -> None:
-            # Outside the bucket's key prefix, always start at piece 0, because S3 may have denied earlier deletions.
+            # Outside the bucket's key prefix, start at the first binlog piece, as S3 may have denied earlier deletions.
             numbers = range(0 if layer is self._bucket.unprefixed else deleted_before, start)
             self._delete(layer, objects_of_pieces(replace(archive, bucket=layer), numbers), expected)
 
@@ -224,7 +227,7 @@ class _Pruner:
 
 
 def _first_needed_pieces(search: PieceSearch, needs: _Needs) -> Iterator[tuple[str, int]]:
-    """Yield each reason to retain a binlog history, with the number of the first piece that must be kept."""
+    """Yield each reason to keep archived binlogs, with the number of the oldest piece (segment) that it requires."""
     history = search.archive.history
     gtids_by_backup = {backup.name: gtids_of(backup) for backup in needs.backups if belongs_to(backup, history)}
     if continued := {name: gtids for name, gtids in gtids_by_backup.items() if gtids.contains(search.first.before)}:

@@ -25,8 +25,9 @@ class Ownership:
     def owns(self, recorded_namespace: str, unprefixed: bool) -> bool:
         """Return whether an unfinished backup or a verification record belongs to this namespace.
 
-        Earlier versions of Tiphys did not record the namespace. Their items are accepted on two conditions: the item is
-        under the bucket's configured key prefix, and no other namespace has data under that prefix.
+        Earlier versions of Tiphys did not record the namespace. An item without one belongs to this namespace if two
+        conditions hold: it is under the bucket's configured key prefix, and no other namespace has data under that
+        prefix.
         """
         if recorded_namespace:
             return recorded_namespace == self.namespace

@@ -13,7 +13,7 @@ _FOLDERS = {"pieces": is_piece_key, "files": is_piece_key, BUNDLES: is_bundle_ke
 
 
 def objects_of_history(bucket: Bucket, prefix: str) -> Iterator[StoredObject]:
-    """Yield all manifests, binlog files and bundles in the folder of a binlog history."""
+    """Yield all S3 objects of one archived binlog history: piece manifests, binlog files and bundles of pieces."""
     for kind, is_ours in _FOLDERS.items():
         after = folder = f"{prefix}{kind}/"
         while page := list_page(bucket, folder, after):
@@ -28,19 +28,20 @@ def objects_of_pieces(archive: Archive, numbers: range) -> Iterator[StoredObject
     of its pieces are before `numbers.stop`.
     """
     yield from _objects(archive, "pieces", numbers)
-    # Also list the binlog piece before the range, because pruning it may have left an orphaned file.
+    # Start one binlog piece before the range, because an earlier prune may have left that piece's file behind.
     yield from _objects(archive, "files", range(max(numbers.start - 1, 0), numbers.stop))
-    # List all bundles from the start, because the archiver may have written one for pieces that were being pruned.
+    # A bundle is an object with copies of several binlog pieces.
+    # List bundles from piece 0, because the archiver may have written a bundle while its pieces were being pruned.
     yield from _objects(archive, BUNDLES, range(0, numbers.stop - numbers.stop % BUNDLE_PIECES, BUNDLE_PIECES))
 
 
 def _objects(archive: Archive, kind: str, numbers: range) -> Iterator[StoredObject]:
-    """List the S3 objects in the folder `kind` that belong to the binlog pieces `numbers`.
+    """List the S3 objects that belong to a range of archived binlog pieces, in the archive's subfolder `kind`.
 
     The page sizes are chosen so that the listing does not run far past the last of those pieces.
     """
     after, end = archive.key_prefix(kind, numbers.start), archive.key_prefix(kind, numbers.stop)
-    # Request only one key at first. The piece number in that key determines the size of the next page.
+    # Request only one S3 key at first. Its piece number shows how many pieces remain, which sets the next page size.
     limit = min(len(numbers), 1)
     while limit and (page := list_page(archive.bucket, f"{archive.prefix}{kind}/", after, limit)):
         matching = [stored for stored in page if stored.key < end and _FOLDERS[kind](stored.key)]

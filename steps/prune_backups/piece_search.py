@@ -15,7 +15,7 @@ from steps.binlogs.documents import DamagedArchive, Piece
 
 
 class PieceSearch:
-    """Searches the piece manifests of one binlog history, starting with the oldest.
+    """Searches the manifests of archived binlog pieces (numbered segments), starting with the oldest piece.
 
     Args:
         exact: Look up the newest piece instead of relying on the archiver's status, which may be out of date.
@@ -45,7 +45,10 @@ class PieceSearch:
         self.first, self.damage = (first, "") if first else archive.first_readable(self.start.piece, status.piece)
 
     def find(self, reached: Callable[[Piece], bool]) -> int:
-        """Return the number of the first binlog piece for which `reached` is true, or `last_number` + 1 if none."""
+        """Return the number of the first archived binlog piece for which `reached` is true.
+
+        If there is no such piece, return `last_number + 1`.
+        """
         return gallop(range(self.first.number, self.last_number + 1), lambda number: reached(self.at_or_before(number)))
 
     def at_or_before(self, number: int) -> Piece:

@@ -56,9 +56,10 @@ class PrunePlan:
 
 
 def apply(bucket: Bucket, plan: PrunePlan) -> list[str]:
-    """Carry out a plan, and return the backups that it selected for deletion but that had to be kept.
+    """Carry out a prune plan, and return the backups that could not be deleted.
 
-    A backup is kept if it is being read, or if it is outside the bucket's key prefix and S3 denies its deletion.
+    A backup is kept if it is being read. A backup outside the bucket's key prefix is also kept if S3 denies the
+    deletion.
 
     Raises:
         Temporary: S3 is unavailable. Call this function again to resume.
@@ -84,7 +85,7 @@ def _remove_leftover(bucket: Bucket, leftover: UnfinishedBackup) -> bool:
     with bucket.tolerating_denial(layer, "removed"):
         for upload in leftover.uploads:
             abort_upload(layer, upload)
-        # Delete `@.json` last, because the next run needs the namespace in that file to resume an interrupted deletion.
+        # Delete `@.json` last. It records the backup's namespace, which is needed to resume an interrupted deletion.
         instance = backup_prefix(leftover.name) + INSTANCE
         delete_objects(layer, (key for key in leftover.keys if key != instance))
         layer.delete(instance)
@@ -103,9 +104,9 @@ def remove(bucket: Bucket, name: str, *, unprefixed: bool = False) -> bool:
 
 
 def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
-    """Delete a backup from `layer`, which is either the prefixed or the unprefixed part of the bucket.
+    """Delete a backup from `layer`, which is one of the bucket's two parts: under its key prefix, or outside it.
 
-    The leases that protect backups in use can be in either part, so they are read from the whole `bucket`.
+    A reader's lease on the backup can be stored in either part, so leases are read from the whole `bucket`.
     """
     manifest, marker = backup_prefix(name) + MANIFEST, f"{REMOVING}/{name}"
     if _is_being_read(bucket, name):
@@ -128,7 +129,7 @@ def _remove(bucket: Bucket, layer: Bucket, name: str) -> bool:
 
 
 def _remove_rest(bucket: Bucket, name: str) -> None:
-    # Delete the dump's marker files first, so that other programs do not mistake the remains for a complete dump.
+    # First delete the files that identify a dump, so that other programs do not treat a partly deleted one as complete.
     for file in (DONE, INSTANCE):
         bucket.delete(backup_prefix(name) + file)
     keys = list(bucket.keys(backup_prefix(name)))
@@ -147,8 +148,7 @@ def _is_being_read(bucket: Bucket, name: str) -> bool:
 def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
     """Return whether all files of a backup, except `tiphys.json`, still exist.
 
-    An interrupted deletion is undone if a reader has since started to use the backup. That is possible only if this
-    function returns true.
+    If they do, an interrupted deletion can still be undone for a reader that has started to use the backup.
     """
     sizes = bucket.keys(backup_prefix(name))
     try:
@@ -169,7 +169,7 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         try:
             content = layer.get(marker)
         except ObjectNotFound:
-            continue  # A concurrent prune run for another cluster has finished this deletion and removed its marker.
+            continue  # A concurrent prune run has already finished this deletion and removed the deletion marker.
         except ObjectUnreadable as error:
             log("removal-skipped", what=f"{name}: {error}")
             continue
@@ -179,7 +179,7 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         if dry_run:
             log("removal-unfinished", backup=name)
         elif backup_prefix(name) + MANIFEST in layer.keys(backup_prefix(name) + MANIFEST):
-            # The manifest still exists, so the interrupted prune run had not deleted anything yet.
+            # The backup's manifest still exists, so the interrupted prune run deleted nothing. Cancel the deletion.
             layer.delete(marker)
         elif _is_whole(layer, name, content) and _is_being_read(bucket, name):
             layer.put(backup_prefix(name) + MANIFEST, content)

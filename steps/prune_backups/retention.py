@@ -134,7 +134,8 @@ def _decide(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) 
         elif rules.max_age_days and now - candidate.moment > timedelta(days=rules.max_age_days):
             removed[candidate.name] = f"older than max-age-days={rules.max_age_days}"
     if rules.max_count:
-        # Fill `max_count` with protected backups first, then those that have not failed verification, newest first.
+        # Keep up to `max_count` backups, preferring protected backups, then those that have not failed verification.
+        # If only some backups of equal priority fit within `max_count`, keep the newest.
         retained = [candidate for candidate in ordered if candidate.name not in removed or candidate.name in protected]
         retained.sort(key=lambda candidate: (candidate.name not in protected, candidate.verdict == "FAIL"))
         for candidate in retained[max(rules.max_count, len(protected)) :]:

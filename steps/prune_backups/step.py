@@ -1,7 +1,7 @@
 """The `prune-backups` step, which deletes expired backups of a cluster and the remains of interrupted ones.
 
-Backups and restores can run during a prune, because their leases protect them. Two prune runs for one cluster must not
-overlap, so the workflow template has its own mutex.
+Backups and restores can run during a prune, because they hold leases on the backups that they use. A mutex in the
+workflow template keeps two prune runs for the same cluster from overlapping.
 """
 
 from __future__ import annotations
@@ -211,9 +211,9 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
 
 
 def check_known(plan: PrunePlan, catalog: Catalog, cluster: str, namespace: str) -> None:
-    """Raise BadParameters if the plan is empty.
+    """Raise BadParameters if there is nothing to prune for a cluster that does not exist.
 
-    This is called only if the cluster does not exist. An empty plan then suggests that its name was mistyped.
+    The caller has already found that the cluster does not exist. An empty plan then suggests a mistyped name.
     """
     if plan.decisions or plan.leftovers or plan.uploads or plan.objects or plan.unprefixed_objects or plan.notes:
         return

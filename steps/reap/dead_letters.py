@@ -39,7 +39,7 @@ class DeadLetter:
 
 
 def read(config_map: Mapping[str, Any]) -> DeadLetter:
-    """Parse a dead letter from its ConfigMap, tolerating missing or edited fields."""
+    """Parse a dead letter (the record of an event that started no run), tolerating missing or edited fields."""
     metadata, data = config_map["metadata"], config_map.get("data") or {}
     parameters, defaults = (
         _parse_parameters(data.get("parameters", "{}")),
@@ -57,7 +57,10 @@ def read(config_map: Mapping[str, Any]) -> DeadLetter:
 
 
 def matches_run(letter: DeadLetter, workflow: Mapping[str, Any]) -> bool:
-    """Return whether a Workflow has the name, template and parameters that a dead letter's event requested."""
+    """Return whether a Workflow is the run that an event requested, comparing name, template and parameters.
+
+    `letter` is the dead letter in which the Sensor recorded the event.
+    """
     spec = workflow.get("spec") or {}
     parameters = (spec.get("arguments") or {}).get("parameters") or []
     return (

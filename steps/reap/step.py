@@ -32,7 +32,10 @@ A stuck deletion must not delay the other cleanups. The next run of reap retries
 """
 
 MAX_DEAD_LETTERS = 500
-"""Maximum number of dead letters to keep, newest first. A flood of rejected events could otherwise fill etcd."""
+"""Maximum number of dead letters (records of events that started no run) to keep. The oldest are deleted first.
+
+Without a limit, a flood of rejected events could fill etcd.
+"""
 
 PODS_TIMEOUT = 45.0
 """Timeout for the pods of finished runs to terminate. It exceeds their grace period of 30 s."""
@@ -102,13 +105,13 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     count, errors = 0, ErrorCollector()
     with errors.collect(what="idle label of schedule-binlogs"):
         resume_if_needed(kube)
-    # Stop the drills whose game day has ended. Each one then rolls back its own changes.
+    # Stop drills that are still running after their game day has ended. Each drill rolls back its own changes.
     for run in stop_drills.orphans(runs):
         with errors.collect(run=run, what="orphaned drill of a game day"):
             stop_drills.stop(kube, run)
             count += 1
     # Remove stale cordons and NetworkPolicies even if no cluster lock refers to them.
-    # A terminated drill may have cordoned a node after the rollback ran, or the drill's cluster may have been deleted.
+    # A cordon has no lock if the drill's cluster was deleted, or if the drill cordoned the node after its rollback.
     for node, note in cordons:
         if note.workflow in stale:
             with errors.collect(node=node, workflow=note.workflow):
@@ -126,7 +129,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
         lock = locks.get(name)
         is_locked = lock is not None and lock.workflow in stale
         with errors.collect(cluster=name):
-            # Read the lock again, because a concurrent `reap` may have released it and a new drill may now hold it.
+            # Read the cluster lock again, in case a concurrent `reap` released it and a new drill acquired it.
             if (
                 lock is not None
                 and is_locked
@@ -138,14 +141,14 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                 count += 1
             if not scratch_cluster.is_scratch(cluster):  # Skip scratch clusters, because drills never run on them.
                 count += clear_ledger(kube, cluster, max(0.0, deadline - polling.now()) if is_locked else 0.0)
-    # A deleted scratch cluster may have left volumes behind. The journal of lock holders still lists such a cluster.
+    # The lock journal also lists scratch clusters that were deleted, which may have left volumes behind.
     scratch = dict(scratch_cluster.orphans(clusters, phases, OVER))
     for entry in entries:
         if entry.lock.fault == scratch_cluster.NAME:
             if entry.lock.workflow in stale:
                 scratch[entry.cluster] = entry.lock.workflow
             continue
-        # A journal entry outlives a deleted cluster or lock. Roll back the stale entries that are still left.
+        # Roll back any stale entry that is still in the lock journal, for example because its cluster was deleted.
         if entry.lock.workflow in stale and entry.lock.workflow not in {item.workflow for item in slow.values()}:
             with errors.collect(cluster=entry.cluster, workflow=entry.lock.workflow, fault=entry.lock.fault):
                 if journal.find(kube, entry.lock.workflow) is not None:
@@ -155,7 +158,7 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     for cluster, mode in topology_undo.overdue_clusters(clusters, phases, now):
         name = str(cluster["metadata"]["name"])
         with errors.collect(cluster=name, workflow=mode.workflow, what="multi-primary mode"):
-            # Read the multi-primary annotation again, in case a user has ended that mode or removed its time limit.
+            # Read the annotation again, in case a user has left multi-primary mode or removed the mode's time limit.
             current_cluster = kube.find("innodbclusters", name)
             if current_cluster is not None and multi_primary.read(current_cluster) == mode:
                 log("leftover-found", cluster=name, workflow=mode.workflow, what="multi-primary mode")
@@ -165,8 +168,8 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
         with errors.collect(cluster=name, workflow=workflow, what="scratch cluster"):
             log("leftover-found", cluster=name, workflow=workflow, what="scratch cluster")
             count += scratch_cluster.remove(kube, name, workflow, seconds=SCRATCH_TIMEOUT)
-            # Remove the workflow's journal entry only if the entry is for the scratch cluster.
-            # An entry that another runbook wrote is still needed to roll that runbook back.
+            # Remove the workflow's entry from the lock journal only if the entry is for the scratch cluster.
+            # A journal entry that another runbook wrote is still needed to roll that runbook back.
             if (left := journal.find(kube, workflow)) and left.lock.fault == scratch_cluster.NAME:
                 journal.remove(kube, workflow)
     for name, lock in slow.items():
@@ -267,7 +270,7 @@ def wait_for_pods(kube: Kube, workflows: Collection[str]) -> None:
 
 
 def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
-    """Delete the rows that finished runs left in the write ledger, and return the number of runs cleared.
+    """Delete the rows that finished runs left in the write ledger, and return the number of runs cleaned up.
 
     The ledger is the table that test clients write to. Rows marked to be kept are not deleted, and the table is dropped
     if it becomes empty. Work tables left by a finished `undo-transaction` run are dropped too.
@@ -291,7 +294,7 @@ def clear_ledger(kube: Kube, cluster: Object, seconds: float) -> int:
     if runs is None:
         return 0
     # A drill locks its cluster before its test clients write any rows.
-    # If the cluster is unlocked now, the rows that were just read cannot belong to a running drill.
+    # If the cluster is unlocked now, the ledger rows that were just read cannot belong to a running drill.
     current_cluster = kube.find("innodbclusters", str(cluster["metadata"]["name"]))
     if current_cluster is None or cluster_lock.read(current_cluster) is not None:
         return 0

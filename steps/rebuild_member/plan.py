@@ -82,7 +82,7 @@ def parse_accepted(accept: str | None) -> frozenset[str]:
 
 
 def donors(topology: Topology, pod: str) -> tuple[Member, ...]:
-    """Return the members that MySQL may choose as the donor for `pod`, which are all other ONLINE members."""
+    """Return all ONLINE members other than `pod`. MySQL may choose any of them as the donor for `pod`."""
     return tuple(member for member in topology.members if member.state == "ONLINE" and member.pod != pod)
 
 

@@ -59,7 +59,8 @@ def wait_for_member(
     def unmet(snapshot: ClusterSnapshot) -> str:
         nonlocal replaced
         if not replaced:
-            # Even if the old claim is gone now, `snapshot` may predate that and show the old server. Poll once more.
+            # `snapshot` may have been read before the old volume claim was removed, and still show the old server.
+            # Poll once more after the old volume claim has disappeared, to get a fresh snapshot.
             replaced = volume.old_claim(kube, pod, claim_uid) is None
             return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
         if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):

@@ -30,7 +30,7 @@ UID = Text("a UID", "0-9a-f-", 36)
 GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 
 CHECK_SECONDS = 600
-"""Seconds allowed for the safety checks.
+"""Seconds allowed for the safety checks of a rebuild.
 
 Outside a workflow, the cluster lock expires after this time plus the timeout of the rebuild itself.
 """
@@ -183,6 +183,6 @@ def _check_and_delete(
     view, member = facts.topology.views.get(pod), facts.topology.member_in_pod(pod)
     old_uuid = view.own_id if view else member.id if member else ""
     held.save({"server_uuid": old_uuid, "losses": list(losses(facts).values())})
-    # Check the group once more, because it may have changed during the slow comparison of binary logs.
+    # Repeat the safety checks, because the group may have changed during the slow comparison of binary logs.
     require_safe(replace(read(), donor_comparison=facts.donor_comparison, own_comparison=facts.own_comparison))
     volume.delete(kube, cluster, pod, claim_uid)

@@ -53,7 +53,7 @@ def read_facts(
             except StepError as error:
                 silence = str(error)
             else:
-                # Do not wait for the primary to receive transactions that are already known to be errant.
+                # If an earlier check found a transaction to be errant, do not wait for it to reach the primary.
                 known = held & (known or GtidSet())
                 errant[pod] = known | missing_on(primary, held - known, credentials)
     return Facts(
@@ -82,7 +82,8 @@ def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Fact
     facts = replace(facts, donor_comparison=_compare(topology, donors(topology, pod), credentials))
     if facts.silence:
         return facts
-    # Take the member's address from its pod, because it may have left the group. Its binary log is still readable.
+    # Take the member's address from its pod, because the member may have left the group.
+    # A server's binary log is readable even if the server is outside the group.
     address = server_addresses(kube.servers(topology.cluster)).get(pod, "")
     own = replace(primary, id=topology.views[pod].own_id, role="", pod=pod, address=address)
     return replace(facts, own_comparison=_compare(topology, (primary, own), credentials))
@@ -109,7 +110,7 @@ def _compare(topology: Topology, members: tuple[Member, ...], credentials: Crede
 
 
 def _cluster_refusals(snapshot: ClusterSnapshot, pod: str, workflow: str) -> list[str]:
-    # Pending operator work blocks the rebuild, unless the work is on the member that is being rebuilt.
+    # The operator's pending operations block the rebuild, except for operations on the member to rebuild.
     pending = replace(
         snapshot.pending,
         unregistered=tuple(name for name in snapshot.pending.unregistered if name != pod),

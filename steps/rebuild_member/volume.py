@@ -19,18 +19,18 @@ from steps.rebuild_member.plan import NAME
 
 
 def find_claim(kube: Kube, pod: str) -> Object | None:
-    """Return the claim that the StatefulSet assigns to a server's pod, or None if it does not exist."""
+    """Return the PersistentVolumeClaim of a server's pod, or None if the claim does not exist."""
     return next((claim for claim in kube.all("persistentvolumeclaims") if name_of(claim) == claim_of(pod)), None)
 
 
 def old_claim(kube: Kube, pod: str, uid: str) -> Object | None:
-    """Return the pod's claim if it still has the UID `uid`, and None if it was removed or replaced."""
+    """Return the pod's volume claim if it still has the UID `uid`, or None if the claim was removed or replaced."""
     claim = find_claim(kube, pod)
     return claim if claim is not None and claim["metadata"]["uid"] == uid else None
 
 
 def claim_refusals(kube: Kube, pod: str, claim: Object | None) -> list[str]:
-    """Return the reasons to refuse deleting a member's claim.
+    """Return the reasons why a member's volume claim must not be deleted.
 
     The claim must exist, the member's pod must use it, and no other pod may use it.
     """
@@ -58,7 +58,10 @@ def is_in_service(kube: Kube, cluster: str, pod: str, uid: str) -> bool:
 
 
 def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
-    """Delete the claim with the UID `uid`, then the pod that holds it. SIGTERM is deferred until both are deleted."""
+    """Delete the volume claim with the UID `uid`, and then the pod that uses the claim.
+
+    SIGTERM is deferred until both are deleted.
+    """
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     try:
         with suppress(NotFound, Conflict):  # Ignore a claim that has already been removed or replaced.
@@ -66,7 +69,7 @@ def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
             log("member-claim-deleted", claim=claim_of(pod), uid=uid)
         if (holder := _holder(kube, cluster, pod, uid)) is not None:
             # Ignore a pod that has already been deleted or replaced.
-            # A replacement pod need not be deleted, because it cannot mount the deleted claim.
+            # A replacement pod can be left alone, because it cannot mount the deleted volume claim.
             with suppress(NotFound, Conflict):
                 kube.delete("pods", pod, uid=holder["metadata"]["uid"])
                 log("member-pod-deleted", pod=pod)
@@ -75,7 +78,7 @@ def delete(kube: Kube, cluster: str, pod: str, uid: str) -> None:
 
 
 def unfinished_message(cluster: str, pod: str) -> str:
-    """Describe a rebuild that deleted the claim but not the pod."""
+    """Return the message for a rebuild that deleted a member's volume claim but not the member's pod."""
     return (
         f"The claim {claim_of(pod)} is marked for deletion, which cannot be undone. {pod} keeps its data until the pod "
         f"is deleted. To finish the rebuild, run {NAME} with cluster={cluster} and member={pod}."
@@ -83,13 +86,13 @@ def unfinished_message(cluster: str, pod: str) -> str:
 
 
 def report_unfinished(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    """Log a warning if the rebuild that held `lock` deleted the member's claim but not its pod.
+    """Log a warning if a rebuild deleted the member's volume claim but not the member's pod.
 
-    This function does not delete the pod. The rebuild was stopped or refused, and the member may have become the
-    primary since then.
+    `lock` is the cluster lock that the rebuild held before it was stopped or refused. The pod is deliberately not
+    deleted, because the member may have become the primary since then.
     """
     pod, uid = (str(lock.previous_state.get(key) or "") for key in ("member", "claim_uid"))
-    # Do nothing if the lock has an invalid pod name, which can only result from a manual edit.
+    # Do nothing if the pod name in the cluster lock is invalid, which can only result from a manual edit.
     if not pod.rpartition("-")[2].isdecimal():
         return
     claim = old_claim(kube, pod, uid)
@@ -103,5 +106,5 @@ def _holder(kube: Kube, cluster: str, pod: str, uid: str) -> Object | None:
     if found is None or is_terminating(found) or not found["spec"].get("nodeName"):
         return None
     # The new claim cannot be created while the old claim exists.
-    # If the old claim still exists after the pod was read, the pod must be using the old claim.
+    # If the old volume claim still exists now, the pod that was just read must be using that claim.
     return found if old_claim(kube, pod, uid) is not None else None

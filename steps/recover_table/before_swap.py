@@ -50,8 +50,8 @@ def raise_counters(live: Target, state: Restore, request: Request, plan: Recover
 def prepare_child_keys(live: Target, state: Restore, request: Request, missing: MissingObjects) -> None:
     """Check that the foreign keys of live child tables are compatible with the staged tables.
 
-    Also record the foreign keys that the swap must recreate. These existed at the recovery target, but have since been
-    dropped together with their parent table.
+    Some foreign keys existed at the recovery target but were later dropped along with their parent table. Record those
+    keys too, so that they are recreated when the recovered tables are swapped in.
 
     Raises:
         Refused: An existing foreign key is incompatible with the recovered table.

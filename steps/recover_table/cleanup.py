@@ -46,11 +46,14 @@ def recover_remove(namespace: str, cluster: str, workflow: str) -> None:
 
 
 def clean_up(kube: Kube, cluster: str, workflow: str, seconds: float = scratch_cluster.REMOVE_SECONDS) -> None:
-    """Clean up after a run. The scratch cluster is removed even if the live cluster or the bucket is unavailable."""
+    """Clean up after a recover-table run.
+
+    The scratch cluster is removed even if the live cluster or the bucket is unavailable.
+    """
     try:
         with closing(Bucket.from_environment()) as bucket:
             dump = TemporaryDump(bucket, kube.namespace, workflow)
-            # Skip the live cluster if the temporary dump is incomplete, because the run has not loaded anything yet.
+            # If the temporary dump is incomplete, nothing was loaded into the live cluster, so skip its cleanup.
             if dump.is_complete() and (resource := kube.find("innodbclusters", cluster)):
                 credentials = root_credentials(kube, resource)
                 settle(Target(wait_for_primary(kube, cluster, credentials, seconds), credentials), dump)
@@ -75,7 +78,7 @@ def settle(live: Target, dump: TemporaryDump) -> None:
         swapped = []
         for state in unfinished():
             with restore_state.local_infile(connection, state):
-                pass  # Exiting this block disables `local_infile`, which a killed load may have left enabled.
+                pass  # The context manager disables `local_infile` on exit, in case a killed load left it enabled.
             if restore_state.is_swapped(state, read_existing_objects(connection)):
                 swapped.append(state)
                 continue

@@ -36,7 +36,7 @@ def folds_case(dump: RestorePlan) -> bool:
 def plan_tables(
     plan: RecoveryPlan, dump: RestorePlan, patterns: Sequence[str], in_use: Collection[Attached] = ()
 ) -> Request:
-    """Resolve the patterns at the recovery target, and find the other tables that a correct replay needs.
+    """Resolve the table patterns as of the recovery target, and find the other tables that the replay needs.
 
     Args:
         in_use: The triggers and constraints of the live cluster, if the tables will be swapped in.
@@ -133,7 +133,7 @@ def _refuse_conflicts(script: Script) -> None:
 
 
 def _child_keys(definitions: Mapping[Name, Definition | None], tables: set[Name]) -> Iterator[ChildKey]:
-    """Yield the foreign keys from other tables to `tables`."""
+    """Yield the foreign keys that reference one of `tables` from a table that is not in `tables`."""
     for child, definition in definitions.items():
         if child in tables or definition is None:
             continue

@@ -54,7 +54,10 @@ def describe_deferred_plan(request: Request, transactions: int, replace: bool) -
 
 
 def describe_side_schemas(connection: Any, request: Request, plan: RestorePlan) -> str:
-    """Summarize a recovery into side schemas, including the SQL to compare, merge and drop the recovered tables."""
+    """Summarize a recovery that put the tables into new schemas instead of replacing the live tables.
+
+    The summary includes the SQL to compare, merge and drop the recovered tables.
+    """
     live = read_existing_objects(connection).tables
     lines = [f"recovered {counted(len(plan.tables), 'table')} as of {request.point}; no live table was changed"]
     for table in plan.tables[:MAX_TABLES]:

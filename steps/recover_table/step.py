@@ -94,7 +94,7 @@ class RecoverTableOutputs:
     "--tables",
     required=True,
     type=PATTERNS,
-    help="Tables to recover (schema.table) with their names at the target, separated by commas; * and ? are "
+    help="Comma-separated tables to recover (schema.table), as named at the recovery target; * and ? are "
     "wildcards. Put names that contain a dot in backticks.",
 )
 @recovery_options
@@ -124,7 +124,8 @@ def recover_preflight(
     if not (patterns := split_patterns(tables)):
         raise BadParameters("`tables` is empty. Specify the tables to recover, such as shop.orders.")
     kube = client.connect(namespace)
-    # With `replace`, fail if the cluster's declared labels are unreadable, because they may mark it as production.
+    # With `replace`, fail if the cluster's entry in the ConfigMap tiphys-clusters is unreadable.
+    # An unreadable entry in tiphys-clusters might declare that this is a production cluster.
     resource = with_declared(kube, kube.cluster(cluster), strict=replace)
     if (replace or multi_primary.read(resource)) and (reasons := lock_refusals(resource, workflow)):
         raise Refused.because(reasons)
@@ -215,7 +216,10 @@ def _parse_target(
 
 
 def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: RecoveryTarget) -> RecoveryPlan:
-    """Plan the recovery. `latest` prefers a dump to a physical backup, because a dump can be loaded table by table."""
+    """Plan the recovery.
+
+    With `backup=latest`, a dump is preferred to a physical backup, because a dump can be loaded table by table.
+    """
     try:
         plan = find_plan(bucket, backup, cluster, kube.namespace, target, kube)
     except (Temporary, NotArchivedYet):
@@ -232,7 +236,10 @@ def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: Re
 
 
 def _in_use(kube: Kube, cluster: str, replace: bool) -> frozenset[Attached]:
-    """Return the live cluster's triggers and constraints, or an empty set if `replace` is false."""
+    """Return the live cluster's triggers and constraints, whose names could conflict with those of recovered tables.
+
+    The result is empty if `replace` is false, because no table is then swapped in.
+    """
     if not replace:
         return frozenset()
     with find_primary(kube, cluster).session() as connection:
@@ -292,7 +299,7 @@ def _recover_on_scratch(
 
 
 def _record(kube: Kube, cluster: str, workflow: str) -> None:
-    """Record the run in the cleanup journal, so that the `reap` job can clean up after it. No lock is taken."""
+    """Record the run in the lock journal, so that the `reap` job can clean up after it. No lock is taken."""
     journal.add(kube, cluster, cluster_lock.ClusterLock(workflow, NAME, cluster_lock.now()))
 
 
@@ -306,7 +313,8 @@ def _locked(kube: Kube, cluster: str, workflow: str) -> Iterator[None]:
         with hold_lock(kube, cluster, workflow, NAME):
             yield
     finally:
-        # Releasing the lock also removed this run from the journal. Add it back, so that `reap` can clean up after it.
+        # Releasing the lock also removed this run from the lock journal.
+        # Add this run to the lock journal again, so that `reap` can clean up after it.
         _record(kube, cluster, workflow)
 
 

@@ -90,7 +90,7 @@ class TemporaryDump:
             self.bucket.delete(self.prefix + MANIFEST)
             delete_objects(self.bucket, keys)
             log("files-removed", prefix=self.prefix, files=len(keys))
-        # If an encrypted dump is interrupted, `write_dump` leaves this marker object behind, so delete it too.
+        # Also delete the marker for an unfinished encrypted dump, which an interrupted `write_dump` leaves behind.
         self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")
         for upload in list_uploads(self.bucket, self.prefix):
             abort_upload(self.bucket, upload)
@@ -118,7 +118,7 @@ class Transfer:
         return read_plan(self.dump.source, tables=self.request.tables)
 
     def to_side_schemas(self, live: Target) -> RestoreOutputs:
-        """Load the tables into new schemas, without triggers and without foreign keys to other tables."""
+        """Load the recovered tables into new schemas, leaving out triggers and foreign keys to unrecovered tables."""
         schemas = self.request.side_schemas
         hooks = Hooks(check=lambda _state, _missing: self._check_rows(live, schemas))
         return self._restore(live, relocated_plan(self.read_plan(), schemas), hooks, replace=False)

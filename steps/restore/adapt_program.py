@@ -22,10 +22,12 @@ def without_version_comment(sql: str) -> str:
 def with_reads_sql_data(sql: str) -> str:
     """Declare READS SQL DATA in a CREATE FUNCTION statement that has CONTAINS SQL or MODIFIES SQL DATA.
 
-    Without log_bin_trust_function_creators, a server rejects both characteristics unless the function is
-    DETERMINISTIC. Enabling that variable for the restore would stop replication on any member that later replays the
-    statement with the variable off. The declaration is only advisory: it does not limit what the function does, and a
-    group replicates rows.
+    Without log_bin_trust_function_creators, a server rejects both characteristics unless the function is DETERMINISTIC.
+    Enabling that variable for the restore would stop replication on any member that later replays the statement with
+    the variable off.
+
+    The new declaration is harmless. MySQL does not enforce it, and Group Replication replicates the changed rows
+    instead of the function calls.
     """
     found = _DATA_ACCESS.search(blank_quoted(sql))
     return f"{sql[: found.start(1)]}    READS SQL DATA\n{sql[found.end(1) :]}" if found else sql

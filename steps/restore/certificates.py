@@ -20,10 +20,10 @@ _DEFAULT_TEMPLATE = "{service}.{namespace}.svc.{domain}"
 
 
 def choose_secrets(kube: Kube, spec: dict[str, Any], source: str, cluster: str) -> None:
-    """Set the TLS Secret names in `spec`.
+    """Set the names of a restored cluster's TLS Secrets in `spec`.
 
-    The source's Secrets are used by default. If `cluster` has a different name than the source, and Secrets with the
-    operator's default names (such as `CLUSTER-tls`) exist for it, those Secrets are used instead.
+    By default, the cluster uses the same Secrets as its source. A cluster with a new name prefers its own Secrets if
+    they exist under the operator's default names, such as `CLUSTER-tls`.
     """
     server = spec.get("tlsSecretName") or f"{source}-tls"
     authority = spec.get("tlsCASecretName") or f"{source}-ca"

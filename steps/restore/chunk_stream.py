@@ -127,7 +127,7 @@ class RowBatches:
         if not self._ready and not self._last:
             block, self._rest = self._rest or self._block(), b""
             if self.size + len(block) >= self._limit:
-                # A row can span several blocks. Return the whole block unless the batch's last row ends inside it.
+                # Cut the block if the batch's last row ends in it. Otherwise keep it whole, as a row can span blocks.
                 end = self._end(block)
                 self._last = end > 0 or not block
                 block, self._rest = (block[:end], block[end:]) if end else (block, b"")

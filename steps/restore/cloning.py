@@ -21,7 +21,9 @@ from steps.restore.unlogged import purge_binary_logs
 from steps.s3.bucket import Bucket
 
 MIN_BYTES, MIN_TRANSACTIONS = 1 << 30, 500_000
-"""Thresholds for cloning new servers, in bytes and transactions. Below both, replication is expected to be faster.
+"""Minimum restore size, in bytes or in replayed transactions, at which new servers are cloned.
+
+For a restore that reaches neither minimum, replication is expected to be faster than cloning.
 
 Oracle's operator (9.1.0-2.2.2) takes over two minutes to add two clones of even a tiny server. It checks new pods every
 30 s and joins them one at a time, and each server restarts after its clone.

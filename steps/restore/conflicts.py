@@ -57,7 +57,7 @@ def replay_around_conflicts(
 ) -> tuple[dict[Gtid, list[str]], list[str]]:
     """Replay a recovery plan on a server that has loaded the plan's backup.
 
-    `script` is the result of `foresee`, or None if this run did not call it.
+    `script` is the result of analyzing the plan with `foresee`, or None if this run skipped that analysis.
 
     Some conflicts show up only during the replay, because they depend on the rows in the server. For example, if a
     TRUNCATE is skipped, a later INSERT can fail with a duplicate key. With `accept_missing`, the affected table is
@@ -68,10 +68,10 @@ def replay_around_conflicts(
     """
     copy = read_copy(connection, target.credentials.user)
     if script is None or copy.missing or copy.fold_case:
-        # If the server rejected any table or other object of the backup, accept all predicted conflicts.
-        # Those rejected objects already make the run report an incomplete restore at the end.
+        # If objects of the backup could not be restored, accept the predicted conflicts even without `accept_missing`.
+        # A run that could not restore some objects is reported as incomplete in any case.
         script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
-    # Record the GTIDs that this recovery skips, so that a later run cannot apply them out of order.
+    # Record the GTIDs that this recovery skips, so that a later run cannot apply those transactions out of order.
     state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
     state.save(connection)
     while True:
@@ -89,7 +89,7 @@ def replay_around_conflicts(
                     "tables, and lists those tables."
                 ) from error
             log("transaction-refused", gtid=error.gtid, error=error.number, reason=error.detail)
-            # After the first failure, omit only the table named in the error.
+            # The first time that a transaction fails, omit only the table that the error names.
             # If the same transaction fails again, omit every table that it changes.
             state.refused[error.gtid] = "" if error.gtid in state.refused else error.detail
             state.save(connection)

@@ -1,4 +1,4 @@
-"""The `create-copy` step, which creates the InnoDBCluster of a restore with `like`."""
+"""The `create-copy` step, which creates a restore's InnoDBCluster from the spec that the `like` parameter selects."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ from steps.s3.bucket import Bucket
 @request.backup
 @like
 @option("--servers", type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers.")
-@option("--start-with", type=click.IntRange(1, 9), default=1, help="Number of servers during the load.")
+@option("--start-with", type=click.IntRange(1, 9), default=1, help="Number of servers while the backup is loaded.")
 @option("--routers", type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers.")
 @option("--storage", type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
 @option("--version", type=VERSION, default=None, help="MySQL version. If empty, the operator's default is used.")

@@ -35,13 +35,14 @@ class Deployment:
 def plain_cluster(
     plan: RestorePlan, cluster: str, wanted: ClusterRequest, existing: Object | None, *, replay: bool
 ) -> Deployment:
-    """Return the deployment parameters for a restore that does not use the `like` parameter."""
+    """Return the deployment parameters for a restore that does not copy a cluster spec (`like` is not set)."""
     request = replace(wanted, mycnf=settings_to_deploy(plan, wanted.mycnf, existing, replay=replay))
     if existing is not None:
         return Deployment(request)
     try:
         source = SourceSpec.parse(plan.cluster_spec, plan.place)
-    except BadParameters:  # A missing or damaged spec is not an error, because only `like=backup` needs the spec.
+    except BadParameters:
+        # Only warn if the backup has no valid cluster spec, because the spec is required only for `like=backup`.
         return Deployment(
             request,
             warning=f"{cluster} will not have the storage, resources, mycnf, TLS, placement or service account of the "
@@ -61,7 +62,7 @@ def new_copy(
     """Return the deployment parameters for a cluster that create-copy will create.
 
     Raises:
-        Refused: The cluster's settings conflict.
+        Refused: A copied or requested server setting conflicts with one that the restore needs.
     """
     spec, omitted = spec_for(source, cluster)
     overrides = new_cluster_settings(plan, wanted.mycnf, replay=replay, copied=spec.get("mycnf", ""))
@@ -76,9 +77,9 @@ def resumed_copy(existing: Object, wanted: ClusterRequest) -> Deployment:
     """Return the deployment parameters for a cluster that an interrupted restore created.
 
     Raises:
-        Refused: The cluster was not created by such a restore.
+        Refused: The existing cluster was not created by a restore that used the `like` parameter.
     """
     copy = earlier_copy(existing)
     applied = settings_of(my_cnf(wanted.mycnf)).items() <= settings_of(copy.spec.get("mycnf", "")).items()
-    # If the requested `mycnf` differs from the cluster's settings, pass it to deploy-cluster, which refuses the change.
+    # If the requested `mycnf` differs from the cluster's settings, pass it on so that deploy-cluster refuses it.
     return Deployment(replace(sized_like(copy, wanted), mycnf="" if applied else wanted.mycnf))

@@ -120,7 +120,7 @@ def plan_moves(
     moves += _triggers(connection, header, set(tables))
     moves += keys
     for schema, name in views:
-        # A broken view cannot get a placeholder, so ignore the error.
+        # Ignore the error if the view is broken, because no placeholder view can be generated for it.
         # Broken views are common here, because the table being restored has often been dropped.
         with suppress(StepError):
             placeholder = ddl_writer.view_placeholder(connection, header, schema, name)
@@ -132,9 +132,9 @@ def plan_moves(
 
 
 def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: bool = False) -> list[Move]:
-    """Return the foreign keys from tables in `moved` to tables outside it.
+    """Return the foreign keys by which tables in `moved` reference tables that stay in place.
 
-    Raise Refused if there is a foreign key in the opposite direction, unless `keep_children` is true.
+    Raise Refused if a table that stays in place references a table in `moved`, unless `keep_children` is true.
     """
     rows = query(
         connection,
@@ -154,7 +154,7 @@ def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: b
             created = str(query(connection, f"SHOW CREATE TABLE {quoted(schema)}.{quoted(table)}")[0][1])
             begin = f"CONSTRAINT {quoted(name)} FOREIGN KEY"
             line = next(text.strip().rstrip(",") for text in created.splitlines() if text.strip().startswith(begin))
-            # Run USE before recreating the key, because SHOW CREATE TABLE may omit the parent table's schema.
+            # Run USE before recreating the foreign key, because SHOW CREATE TABLE may omit the parent table's schema.
             table_sql = f"{quoted(schema)}.{quoted(table)}"
             away = f"ALTER TABLE {table_sql} DROP FOREIGN KEY {quoted(name)}"
             back = f"USE {quoted(schema)};\nALTER TABLE {table_sql} ADD {line};\n"
@@ -280,7 +280,7 @@ def displace(target: Target, restore: Restore, plan: RestorePlan) -> None:
         tables = [move for move in aside.of("table") if _exists(connection, move)]
         if tables:
             query(connection, _rename(tables, aside.schemas, back=False))
-        # If a whole schema is restored and already exists, give it the character set from the backup.
+        # If the restore replaces a whole schema that already exists, apply the character set from the backup to it.
         for schema in plan.schemas:
             if not schema.partial and schema.name in aside.schemas:
                 for statement in statements(schema.ddl):
@@ -341,9 +341,10 @@ def reason_to_keep(target: Target, restore: Restore, plan: RestorePlan) -> str:
 
 
 def rollback(target: Target, restore: Restore) -> None:
-    """Drop the restored objects, put the replaced objects back, and enter the `ROLLED_BACK` phase.
+    """Roll a restore back by dropping the restored objects and putting the original ones back.
 
-    Check `reason_to_keep` before the first call. An interrupted rollback continues when it is called again.
+    The restore then enters the `ROLLED_BACK` phase. Before starting a rollback, call `reason_to_keep` to check that no
+    client's changes would be lost. To resume an interrupted rollback, call this function again.
     """
     with target.session() as connection:
         aside = read_displaced(connection, restore)

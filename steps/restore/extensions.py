@@ -67,7 +67,10 @@ def has_extensions(plan: RestorePlan) -> bool:
 
 
 def wanted(source: SourceSettings, target: SourceSettings) -> list[Extension]:
-    """Return the source's extensions that the target lacks and that restored or replayed SQL may depend on."""
+    """Return the plugins and components to install, because restored or replayed SQL may depend on them.
+
+    Only those that the source server had and the target server lacks are considered.
+    """
     return [
         extension for extension in installable(source, target) if extension.is_named or _lacking_names(source, target)
     ]
@@ -131,8 +134,8 @@ def unmet_needs(plan: RestorePlan, members: Sequence[SourceSettings], *, all_pos
             if plugin.kind in NAMED_KINDS and name not in member.plugins
             if uses_plugin(plan, name) or (all_possible and any(extension.name == name for extension in candidates))
         }
-        # Ignore a missing privilege if none of the source's extensions could provide it.
-        # A privilege that no extension provides must have been removed in a newer MySQL version.
+        # Ignore a missing privilege if none of the source's plugins or components could provide it.
+        # If no plugin or component provides a missing privilege, a newer MySQL version must have removed it.
         providers = [extension for extension in candidates if not extension.is_named]
         lacking = set(source.privileges) - set(member.privileges) if providers else ()
         privileges = {name for name in lacking if all_possible or grants_privilege(plan, name)}
