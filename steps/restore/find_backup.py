@@ -172,7 +172,7 @@ def find_backup(
             deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery_target))
         if existing is not None:
             _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(recovery_target))
-            deploy_version = version or ""  # An empty version makes deploy-cluster keep the current one.
+            deploy_version = version or ""  # If this is empty, deploy-cluster keeps the cluster's version.
         else:
             deploy_version = _version(plan, version)
     finally:
@@ -248,7 +248,7 @@ def _check_cluster_is_empty(
     credentials = root_credentials(kube, resource)
     if recovery and (resource.get("status") or {}).get("createTime"):
         # A server that restarted during an earlier binlog replay cannot rejoin the group by itself.
-        # Recover such servers now, or deploy-cluster would time out while it waits for them.
+        # Make restarted servers rejoin the group now, or deploy-cluster would time out while it waits for them.
         wait_for_servers(kube, cluster, credentials)
     primary = read_topology(kube, cluster, credentials=credentials).primary
     if primary is not None and primary.address:

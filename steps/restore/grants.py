@@ -106,7 +106,7 @@ def allow_partial_revokes(target: Target) -> None:
 def share_partial_revokes(target: Target) -> None:
     """Enable `partial_revokes` on all members if it is enabled on any of them.
 
-    All members are checked, because the primary may have changed since the load.
+    Checking only the primary is not enough, because a failover may have happened since the backup was loaded.
     """
     members = (target.host, *target.others)
     if any(partial_revokes.is_enabled(address, target.credentials, target.port) for address in members):

@@ -2,7 +2,7 @@
 
 The foreign keys that use a deferred index are deferred too. The following indexes are never deferred:
 
-- Primary and unique keys. Group Replication requires one, and they detect duplicate rows.
+- Primary and unique keys. Group Replication requires such a key, and the keys detect duplicate rows.
 - The index of an AUTO_INCREMENT column, and indexes that foreign keys of other tables refer to.
 - Full-text indexes. Adding one later rebuilds the table on every member in turn. In a benchmark, that took 20% more
   server time than maintaining the indexes during the load (bench/restore.py, 400,000 rows of twelve words each).
@@ -37,7 +37,7 @@ ALTER_TIMEOUT_SECONDS = 24 * 3600.0
 """Timeout for adding the indexes of one table."""
 
 MIN_BYTES = 8 * 1024 * 1024
-"""Tables with less row data than this are created with all indexes, because a separate ALTER TABLE costs more."""
+"""Size in bytes below which a table's indexes are not deferred, because a separate ALTER TABLE would be slower."""
 
 
 @dataclass(frozen=True)
@@ -129,7 +129,7 @@ def add_indexes(
         return
     with ThreadPoolExecutor(parallel) as pool:
         added = sum(pool.map(lambda pair: _add_keys(target, pair[0], pair[1].keys, missing), todo))
-    # Add foreign keys serially, because each also locks its parent table.
+    # Add the foreign keys one table at a time, because adding a key also locks its parent table.
     foreign = sum(_add_foreign(target, table, deferred.foreign, missing) for table, deferred in todo)
     log("indexes-added", tables=len(todo), indexes=added, foreign_keys=foreign)
 

@@ -293,7 +293,7 @@ def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreO
     restore_id = uuid.uuid4().hex
     accounts = load_objects.missing_accounts(connection, plan)
     if accounts and (unrelated := sorted(others - {schema.name for schema in plan.schemas})):
-        # Skip the backup's accounts, or their old passwords could give access to unrelated schemas in this cluster.
+        # Skip the backup's accounts, because their old credentials could give access to this cluster's other schemas.
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
         accounts = []
     return restore_state.begin_restore(

@@ -66,7 +66,10 @@ def load_tables(
 
 
 def refuse_incomplete(connection: Any, state: Restore) -> None:
-    """Raise StepError before the swap if the server rejected any object whose kind is not in `NOT_VITAL`."""
+    """Raise StepError if the server rejected an object, so that no incomplete copy replaces the live tables.
+
+    Rejected objects of the kinds in `NOT_VITAL`, such as histograms, are tolerated.
+    """
     if lost := [item for item in read_missing(connection, state.id) if item.kind not in NOT_VITAL]:
         details = "; ".join(f"{item}: {without_row_values(item.reason)}" for item in lost[:20])
         raise StepError(
@@ -79,7 +82,7 @@ def refuse_incomplete(connection: Any, state: Restore) -> None:
 def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:
     """Count each table's rows, and raise StepError unless the count matches both the load and the backup."""
     loaded_counts = {table.name: sum(loaded[chunk.file] for chunk in table.chunks) for table in tables}
-    # Count several tables per connection, because connecting takes longer than counting a small table.
+    # Reuse each connection for several tables, because connecting takes longer than counting a small table's rows.
     largest = sorted(tables, key=lambda table: loaded_counts[table.name], reverse=True)
 
     def count(part: Sequence[TablePlan]) -> list[str]:

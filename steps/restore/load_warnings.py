@@ -26,7 +26,7 @@ def is_from_expression(code: int, message: str, computed: Collection[str]) -> bo
         message: The English text of the warning.
         computed: The table's columns and keys that the server computes (see `computed_parts`).
     """
-    # Table expressions cannot use user variables, so a warning that mentions one must be about a loaded value.
+    # A warning that mentions a user variable is about a loaded value, because a table definition cannot use variables.
     if not computed or code in _ROW_SKIPPED or code in _BAD_INPUT or "(@`" in message:
         return False
     column = _COLUMN.fullmatch(message)

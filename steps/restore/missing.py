@@ -26,7 +26,7 @@ _TABLE = f"""CREATE TABLE IF NOT EXISTS {SCHEMA}.restore_missing (
     PRIMARY KEY (restore_id, kind, name)) ROW_FORMAT=DYNAMIC"""
 
 NOT_VITAL = ("histogram", "column")
-"""Kinds of missing objects that do not prevent replacing the live tables, because no rows are lost without them."""
+"""Kinds of objects that may be missing when the live tables are replaced, because no rows are lost without them."""
 
 MOST_NAMES = 50
 """Maximum number of object names in an output parameter. The log has the complete list."""

@@ -90,7 +90,7 @@ def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) ->
     def create(schema: str, view: ViewPlan, sql: str, recorder: MissingObjects | None) -> None:
         query(connection, f"USE {quoted(schema)}")
         if not run_statements(connection, f"view {view.name}", statements(sql), recorder, ("view", view.name)):
-            # The view was rejected. Drop its placeholder, which could be mistaken for the real view.
+            # Drop the rejected view's placeholder, which could be mistaken for the real view.
             query(connection, f"DROP VIEW IF EXISTS {quoted(view.name.removeprefix(f'{schema}.'))}")
 
     query(connection, f"SET SESSION sql_mode = '{VIEW_SQL_MODE}'")
@@ -103,7 +103,7 @@ def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) ->
             create(schema, view, view.ddl, None)
         except StepError:
             refused.append((schema, view))
-    # Retry the rejected views, now that their underlying views are no longer placeholders.
+    # Retry the rejected views, because the real views that they select from have now replaced the placeholders.
     # Some views cannot be created on top of a placeholder, which is not updatable and has only integer columns.
     for schema, view in reversed(refused):
         create(schema, view, view.ddl, missing)
@@ -121,7 +121,7 @@ def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]
     found: dict[tuple[str, str], None] = {}
 
     def visit(key: tuple[str, str], path: frozenset[tuple[str, str]]) -> None:
-        # Visit the views that depend on this view first.
+        # Visit dependent views first, so that they come before this view in the result.
         # Dependencies are guessed from names and may appear to form a cycle, so skip views that are already in `path`.
         for other, view in views.items():
             named = quoted(key[1]) in view.ddl and (other[0] == key[0] or quoted(key[0]) in view.ddl)

@@ -41,7 +41,7 @@ def outlast_snapshots(target: Target, tables: Sequence[TablePlan], load_seconds:
         return
     with target.session() as connection:
         gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
-    # Base the timeout on the load time, because rebuilding the tables instead of waiting takes about as long.
+    # Wait about as long as the load took, because the alternative, rebuilding the tables, takes a similar time.
     deadline = now() + max(MIN_WAIT_SECONDS, load_seconds)
     hosts = [target.host, *target.others]
     with ThreadPoolExecutor(len(hosts)) as pool:

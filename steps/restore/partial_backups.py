@@ -24,7 +24,7 @@ def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
         and gtids_of(candidate) == gtids_of(newest)
     ]
     # Ignore an older backup if the cluster may have lost transactions or reused GTIDs between it and the newest one.
-    # After such a fork in the history, two backups with equal GTID sets may contain different data.
+    # If the GTID history forked between two backups, they may contain different data despite equal GTID sets.
     if same:
         forks = [candidate.history.ended_by for candidate in archives_of(bucket, newest.namespace, newest.cluster)]
         same = [

@@ -121,7 +121,7 @@ def load_rows(
     """
     with target.session() as connection:
         plan = with_known_time_zones(connection, plan, missing)
-    # Key the tables by their names in the backup, not by their staging names, because chunks use the backup's names.
+    # Index the tables by their names in the backup, because the chunks do not use the staging names.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
     statements = {name: load_statements_for(table) for name, table in filled.items()}
     zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
@@ -220,7 +220,7 @@ def load_chunk(
         StepError: The server could not store the rows unchanged.
     """
     # ALLOW_INVALID_DATES can change the results of expressions such as generated columns.
-    # If the table has any expressions, try loading without that mode first.
+    # If the table has any expressions, first try to load its rows without ALLOW_INVALID_DATES.
     mode = "NO_AUTO_VALUE_ON_ZERO" if statement.computed else SQL_MODE
     while True:
         logged = not is_alone()
@@ -325,10 +325,10 @@ def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: Ro
             if counted and warning_count >= _MAX_WARNINGS:
                 query(connection, "ROLLBACK")
                 raise _TooLarge
-            # Each empty ENUM value causes one warning, so require exactly as many warnings as empty values.
-            # Comparing counts also detects unrelated warnings that a truncated SHOW WARNINGS does not list.
-            # Exclude notes and deprecation warnings from the count.
-            # Notes and deprecation warnings precede all others, so even a truncated SHOW WARNINGS lists them.
+            # Each empty ENUM value causes one harmless warning, so the warning count must equal their number.
+            # Any other warning makes the warning count too high, even if a truncated SHOW WARNINGS omits it.
+            # Subtract notes and deprecation warnings from the warning count, because they are not about loaded values.
+            # Notes and deprecation warnings come first in SHOW WARNINGS, so truncation does not hide them.
             others = len(warnings) - len(truncated)
             if counted and warning_count - others == int(query(connection, f"SELECT {EMPTY_ENUMS}")[0][0]):
                 return rows

@@ -63,8 +63,8 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
         if is_empty and not target.others and not reasons:
             extensions.install(connection, source)
         if source.plugins and not accept_missing:
-            # A restore into a non-empty cluster may skip the backup's accounts.
-            # Therefore, require the plugins and privileges of the backup's accounts only if the cluster is empty.
+            # Check the requirements of the backup's accounts (plugins and privileges) only for an empty cluster.
+            # If the cluster already has data, the restore may skip the backup's accounts.
             needed = plan if is_empty else replace(plan, users="")
             reasons += extensions.unmet_needs(
                 needed, on_members(target, read_settings), all_possible=replay and bool(target.others)

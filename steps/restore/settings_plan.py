@@ -32,8 +32,8 @@ def differences(source: Mapping[str, str], target: Mapping[str, str], names: Ite
     def is_needed(name: str) -> bool:
         if same_value(source[name], target[name]):
             return False
-        # Require the source's page size if the target's pages are smaller, because rows may not fit in them.
-        # Also require it if the target's pages exceed 16 KiB, because such pages do not support compression.
+        # Require the source server's page size if the target's pages are smaller, because rows may not fit in them.
+        # Also require the source's page size if the target's exceeds 16 KiB, because such pages cannot be compressed.
         if name == "innodb_page_size":
             return int(source[name]) > _bytes(target[name]) or _bytes(target[name]) > int(DEFAULTS[name])
         if name in ("max_allowed_packet", TRANSACTION_LIMIT):
@@ -62,8 +62,8 @@ def startup_conflicts(plan: RestorePlan, target: Mapping[str, str], *, replay: b
     """Return a refusal reason for each conflict between the backup and the target's startup-only settings."""
     source, reasons = plan.settings.variables, []
     initial = differences(source, target, INITIAL)
-    # If only some schemas or tables are restored, tolerate most differences in initialization-time settings.
-    # This lets users move data to a server that is configured differently.
+    # If only some schemas or tables are restored, ignore most settings that are fixed at server initialization.
+    # Ignoring initialization settings lets users move tables to a server that is configured differently.
     if not plan.whole:
         folds = target.get("lower_case_table_names") == "1" and any(t.name != t.name.lower() for t in plan.tables)
         initial = {name: value for name, value in initial.items() if name == "lower_case_table_names" and folds}
@@ -107,7 +107,7 @@ def settings_to_deploy(plan: RestorePlan, given: str, existing: Object | None, *
         return new_cluster_settings(plan, given, replay=replay)
     with suppress(Refused):
         if my_cnf(new_cluster_settings(plan, given, replay=replay)) == existing["spec"].get("mycnf"):
-            return ""  # An earlier run of this restore already created the cluster with these settings.
+            return ""  # An earlier run already created the cluster with the backup's settings.
     return given
 
 

@@ -74,7 +74,7 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[A
 def lock_tables(connection: Any, tables: Collection[Name]) -> None:
     """Take write locks on the given tables. MySQL also locks the tables that their triggers use."""
     # With binary logging on, locking MyISAM and InnoDB tables together violates GTID consistency (error 1785).
-    # Turning the binary log off here does not affect replication, because LOCK TABLES is never logged.
+    # Turning off binary logging for LOCK TABLES is safe, because that statement is never replicated.
     query(connection, "SET sql_log_bin = 0")
     query(connection, f"LOCK TABLES {', '.join(f'{qualified(table)} WRITE' for table in tables)}")
     query(connection, "SET sql_log_bin = 1")

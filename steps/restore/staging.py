@@ -68,9 +68,9 @@ class TemporaryNames:
         return table[0], self.of("new", table[1])
 
     def outgoing(self, table: Name) -> Name:
-        """Return the temporary name that a replaced object has during the swap.
+        """Return the temporary name that a replaced table or view has during the swap.
 
-        Only views and tables with triggers need one.
+        A temporary name is needed for every view, and for tables that have triggers.
         """
         return table[0], self.of("old", table[1])
 

@@ -182,7 +182,7 @@ def restore(
             accept_missing=accept_missing,
             keep_events_disabled=keep_events_disabled,
         )
-        # Take a lease only on Tiphys backups. Other dumps are never pruned, and nothing is written next to them.
+        # Protect a Tiphys backup from pruning with a lease. Other tools' dumps are never pruned and need none.
         with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():
             outputs = on_primary(kube, cluster, work, is_alone, foreign=not found.ours)
         outputs = replaced(outputs, left_out=found.left_out)
@@ -250,7 +250,7 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
         topology = read_topology(kube, cluster, credentials=credentials)
         release_servers(kube, topology, credentials)
         primary = topology.primary
-        # Ask the primary itself, because other members still list a failed primary for a few seconds.
+        # Use the primary's own view, because other members still list a failed primary for a few seconds.
         own = topology.views.get(primary.pod) if primary is not None else None
         if primary is not None and own is not None and own.writable:
             return primary.address

@@ -25,7 +25,7 @@ from steps.restore.temporary_settings import describe_undo, put_back
 
 ANNOTATION = "tiphys.dev/recovery-channel-removed"
 PENDING = "pending"
-"""Value of the pod annotation while a recovery's replication channel is being removed from the pod's server.
+"""Value of the pod's `ANNOTATION` while the recovery's replication channel is being removed from its server.
 
 If the step is killed during the removal, the next run finds this value and knows that it must still notify the
 operator.

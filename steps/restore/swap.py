@@ -59,7 +59,7 @@ class Swap:
         self._pending, self._swapped = restore_state.swap_markers(restore)
 
     def check_names(self, connection: Any) -> None:
-        """Raise Refused if the name of a restored trigger or constraint is already in use on a table that is kept."""
+        """Raise Refused if a table that is not being replaced uses the name of a restored trigger or constraint."""
         wanted = self._constraints | {Attached(item.table, TRIGGER, item.name) for item in self._triggers}
         identities = {item.identity for item in wanted}
         taken = sorted(
@@ -75,7 +75,7 @@ class Swap:
             )
 
     def run(self, connection: Any) -> None:
-        """Attempt the swap once, in a session from `with_short_locks`."""
+        """Make one attempt to swap the staged and live tables. `with_short_locks` provides the connection."""
         catalog = self._read(connection)
         if self._swapped not in catalog.tables:
             self.check_names(connection)
@@ -153,8 +153,8 @@ class Swap:
         parents |= {item.parent for item in catalog.references if item.child in own}
         children = {item.child for item in catalog.references if item.parent in own or item.parent in self._new}
         children |= set(map(swap_children.child_of, self._child_keys())) & catalog.tables
-        # Lock only the parent tables that the catalog lists, because parents in other schemas may not exist.
-        # MySQL implicitly locks any other parent table that does exist.
+        # Lock only the parent tables that are known to exist, because a foreign key can refer to a missing table.
+        # MySQL implicitly locks any existing parent table that LOCK TABLES omits.
         return sorted(own | children | parents & catalog.tables | self._new & catalog.views)
 
     def _prepare(self, connection: Any, catalog: Catalog) -> None:
@@ -163,13 +163,13 @@ class Swap:
             if table in catalog.tables:
                 swap_constraints.carry_over_counter(connection, table, location)
             # If a foreign key's parent table is being replaced too, add the key only after the swap.
-            # Otherwise RENAME TABLE would leave the key pointing to the old parent.
+            # If the foreign key were added earlier, RENAME TABLE would leave it pointing to the old parent table.
             keys = [key for key in self._outward[table] if not self._is_old(key.parent)]
             if location == self._names.staged(table):
                 self._add_missing_keys(connection, location, keys, catalog)
-        # Replace each CHECK constraint of an old table with triggers if its name collides with a new constraint.
-        # An old table with triggers stays in the live schema until after the swap.
-        # Adding triggers can therefore cause new name collisions, so repeat until no CHECK constraint collides.
+        # If an old table's CHECK constraint has the same name as a new one, replace the old constraint with triggers.
+        # Once an old table has triggers, it stays in the live schema during the swap, where more names can collide.
+        # Repeat until no CHECK constraint has a colliding name.
         while checks := sorted(old for old, _ in self._collisions(catalog) if old.kind == CHECK):
             for check in checks:
                 move = swap_constraints.check_move(connection, check)
@@ -231,7 +231,7 @@ class Swap:
         }
         old = {*final, *final.values()}
         # Drop all foreign keys between old and live tables, so that old rows cannot block changes to live rows.
-        # RENAME TABLE made the foreign keys of live child tables point to the old tables. The keys are recreated later.
+        # After RENAME TABLE, keys of live child tables also point to the old tables. Those keys are recreated later.
         for key in sorted(item for item in catalog.references if (item.child in old) != (item.parent in old)):
             query(connection, f"ALTER TABLE {qualified(key.child)} DROP FOREIGN KEY {quoted(key.name)}")
         for trigger in sorted(item for item in catalog.attached if item.kind == TRIGGER and item.table in final):
@@ -242,8 +242,8 @@ class Swap:
         catalog = self._read(connection)
         swap_children.add_missing(connection, self._child_keys(), catalog)
         for trigger in swap_triggers.waiting_triggers(self._triggers, self._names, catalog.attached):
-            # A trigger with a different database collation needs ALTER DATABASE, which fails under LOCK TABLES.
-            # Leave those triggers to be created after the swap has released its table locks.
+            # A trigger whose collation differs from its schema's needs ALTER DATABASE, which fails under LOCK TABLES.
+            # Triggers with a different collation are therefore created after the swap has released its table locks.
             if has_collation(connection, trigger.table[0], trigger.database):
                 swap_triggers.hand_over(connection, trigger, self._names, catalog.attached)
         for table, keys in _by_table(

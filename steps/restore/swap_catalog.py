@@ -29,7 +29,7 @@ class Attached(NamedTuple):
 
     @property
     def follows_table(self) -> bool:
-        """Whether MySQL generated the name from the table name. RENAME TABLE updates such names automatically."""
+        """Whether MySQL derived the constraint's name from the table's name, so that RENAME TABLE renames both."""
         infix = {FOREIGN_KEY: "_ibfk_", CHECK: "_chk_"}.get(self.kind)
         return infix is not None and self.name.startswith(self.table[1] + infix)
 

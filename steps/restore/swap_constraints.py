@@ -129,6 +129,6 @@ def raise_counter(connection: Any, old: Name, new: Name, counter: int) -> None:
 
 
 def _counter(connection: Any, table: Name) -> int:
-    # Read the counter from SHOW CREATE TABLE, because `information_schema.tables` returns a cached value.
+    # Read AUTO_INCREMENT from SHOW CREATE TABLE, because `information_schema.tables` returns a cached value.
     found = _COUNTER.search(blank_quoted(str(query(connection, f"SHOW CREATE TABLE {qualified(table)}")[0][1])))
     return int(found[1]) if found else 1

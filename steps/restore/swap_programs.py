@@ -76,7 +76,7 @@ def alter_schema(connection: Any, schema: str, statement: str) -> None:
 
 
 def replace_programs(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
-    """Replace the live schemas' options, libraries, routines and views, and drop their events."""
+    """Replace the options, libraries, routines and views of each fully restored schema, and drop its events."""
     for schema in _whole(plan):
         created = create_schema_statement(schema)
         live_definition = str(query(connection, f"SHOW CREATE DATABASE {quoted(schema.name)}")[0][1])
@@ -119,9 +119,9 @@ def _replace_views(connection: Any, plan: RestorePlan, missing: MissingObjects) 
     views = dependents_first(plan.schemas)
     refused = [(schema, view) for schema, view in reversed(views) if not created(schema, view)]
     again = {view for schema, view in reversed(refused) if not created(schema, view)}
-    # Also recreate the views that the rejected views are based on.
+    # Recreate the rejected views together with the views that they select from.
     # MySQL rejects a new view if it selects from a view whose definer does not exist.
-    # `create_views` avoids this error by temporarily replacing the underlying view with a placeholder.
+    # `create_views` avoids the definer error by temporarily replacing each underlying view with a placeholder.
     for schema, view in views:
         if any(quoted(view.name.removeprefix(f"{schema}.")) in other.ddl for other in again):
             again.add(view)

@@ -145,7 +145,7 @@ def hand_over(connection: Any, trigger: Trigger, names: TemporaryNames, attached
     stand_in = trigger.stand_in(names)
     if Attached(trigger.table, TRIGGER, trigger.name) not in attached:
         # MySQL 9.7 does not load a table's triggers if the table was also locked implicitly through a foreign key.
-        # FLUSH reopens the table and loads its triggers. Without it, PRECEDES fails with error 3011.
+        # FLUSH reopens the table and loads its triggers, or CREATE TRIGGER ... PRECEDES would fail with error 3011.
         query(connection, f"FLUSH LOCAL TABLES {qualified(trigger.table)}")
         _create(connection, trigger, trigger.table, trigger.name, f"PRECEDES {stand_in} {trigger.body}")
     query(connection, f"DROP TRIGGER {qualified((trigger.table[0], stand_in))}")
@@ -173,5 +173,5 @@ def _create(connection: Any, trigger: Trigger, table: Name, name: str, body: str
 
 
 def _literal(text: str) -> str:
-    """Return a string literal that means the same in every SQL mode and client character set."""
+    """Return `text` as a hexadecimal SQL literal, which is independent of the SQL mode and client character set."""
     return f"_utf8mb4 X'{text.encode().hex()}'"

@@ -121,5 +121,8 @@ def _undo(state: RecoveryState) -> Iterator[tuple[str, list[str | int]]]:
 
 
 def describe_undo(state: RecoveryState) -> str:
-    """Return the SQL that reverts the temporary settings, for the user to run on a server that `put_back` skipped."""
+    """Return the SQL that reverts a recovery's temporary settings.
+
+    The user must run it on any server whose settings `put_back` could not revert.
+    """
     return "; ".join(sql % tuple(map(repr, values)) for sql, values in _undo(state))

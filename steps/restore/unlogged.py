@@ -62,8 +62,8 @@ def unlogged_load(connection: Any, is_alone: IsAlone) -> Iterator[IsAlone]:
 
 
 def _prepare(connection: Any) -> bool:
-    # Write one transaction to the binary log before purging it.
-    # A server that was cloned earlier cannot fetch the purged transaction, so it has to clone again.
+    # Write one transaction before purging the binary log, so that every existing clone lacks a purged GTID.
+    # A server that lacks a purged transaction cannot catch up from the binary log, and must clone again.
     # CREATE TABLE IF NOT EXISTS is written to the binary log even if the table exists.
     query(connection, f"CREATE TABLE IF NOT EXISTS {SCHEMA}.{MARKERS} (id BIGINT AUTO_INCREMENT PRIMARY KEY)")
     return purge_binary_logs(connection)

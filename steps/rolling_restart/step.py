@@ -35,7 +35,7 @@ NAME = "rolling-restart"
 """Name of the step, which is also stored as `fault` in the cluster lock."""
 
 SWITCH = "switch"
-"""Name under which the downtime of the primary switch is measured. Each restart is measured under its pod's name."""
+"""Label of the primary switch in the downtime measurements. Restarts are labelled with the pod name."""
 
 WIDTH = 80
 """Maximum width of the summary, in columns."""

@@ -113,7 +113,7 @@ class Bucket(Layered):
                     self._put(key, content)
                 elif code not in ("PreconditionFailed", "412"):
                     raise
-                # The object may be our own, written by an attempt whose response was lost. Compare its content.
+                # An earlier attempt may have written this object before its response was lost, so compare the content.
                 elif self.get(key) != content:
                     raise ObjectExists(
                         f"S3 bucket {self.name} already contains {key} with different content. Another process is "
@@ -240,7 +240,7 @@ class Upload:
 
     @property
     def begun(self) -> bool:
-        """Whether `key` can no longer be changed, because parts were already sent or encryption has started."""
+        """Whether the upload has sent a part or started encrypting. After that, its `key` must not be changed."""
         return bool(self._id or self._sealer)
 
     @property
@@ -376,7 +376,7 @@ class Upload:
         """Return whether an earlier attempt completed the upload even though its response was lost."""
         from botocore.exceptions import ClientError
 
-        # List the key instead of using HeadObject, which may be denied for a missing key (see `Layered._read_own`).
+        # Check for the object with a listing, because S3 may deny HeadObject for a key that does not exist.
         if self.bucket.prefix:
             return self.bucket.own.keys(self.key).get(self.key) == self.size
         try:

@@ -51,7 +51,7 @@ class Layered(ABC):
     def relative_key(self, full_key: str, listed: str) -> str:
         """Strip the bucket's key prefix from a key that a listing returned.
 
-        `listed` is the prefix that the caller asked to list. If it includes the bucket's key prefix, the key is
+        `listed` is the prefix that the caller asked to list. If `listed` includes the bucket's key prefix, the key is
         returned unchanged.
         """
         return full_key if listed.startswith(self.prefix) else full_key.removeprefix(self.prefix)
@@ -119,7 +119,7 @@ class Layered(ABC):
             return request(self.full_key(key))
         except ObjectUnreadable as error:
             # S3 may report a missing key as access denied if ListBucket is limited to a prefix.
-            # List the key to find out whether it exists.
+            # Use a listing to distinguish a missing object from a real access denial.
             if self.prefix and is_denied(error) and key not in self.own.keys(key):
                 raise ObjectNotFound(f"{self.url(key)} does not exist.") from error
             raise

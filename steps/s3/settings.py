@@ -164,7 +164,7 @@ class Settings:
             # Bypass proxies for loopback addresses.
             proxies={} if is_loopback(self.endpoint or "") else None,
             # Disable boto3's automatic checksums, whose encoding some S3 servers do not support.
-            # `Bucket` sends its own checksum in a plain header.
+            # `Bucket` computes a CRC-32 checksum itself and sends it in an ordinary HTTP header.
             request_checksum_calculation="when_required",
             response_checksum_validation="when_required",
         )

@@ -118,7 +118,7 @@ def scale_cluster(
     if any(action.kind in MEMBER_ACTIONS for action in scale_plan.actions):
         scale_plan = replace(scale_plan, refusals=(*before.pending.reasons(), *scale_plan.refusals))
     lock = cluster_lock.read(before.cluster)
-    # Also refuse if the cluster was locked by a different runbook in this workflow.
+    # Refuse if a different runbook holds the cluster lock, even if that runbook runs in this workflow.
     # Taking over another runbook's lock and releasing it would discard the rollback state stored in the lock.
     if lock is not None and interrupted_run(before.cluster, workflow, NAME) is None:
         scale_plan = replace(scale_plan, refusals=(locked_message(cluster, lock), *scale_plan.refusals))
@@ -187,7 +187,10 @@ def _current(kube: Kube, snapshot: ClusterSnapshot) -> CurrentSize:
 
 
 def _with_election_inputs(current: CurrentSize, credentials: Credentials, servers: int | None) -> CurrentSize:
-    """Return `current` with the data for choosing a new primary, if scaling to `servers` removes the primary."""
+    """Return `current`, with member weights and applier queue lengths added if the primary is to be removed.
+
+    The primary is removed if its pod is not among the first `servers` pods.
+    """
     topology = current.topology
     if servers is None or topology.primary is None:
         return current
@@ -249,7 +252,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
 
 
 def _require_count(snapshot: ClusterSnapshot, action: Action) -> None:
-    """Raise StepError if another client has overwritten the number of servers or Routers that `action` set."""
+    """Raise StepError if the spec no longer has the server or Router count that `action` set."""
     spec = snapshot.cluster["spec"]
     field, count = "spec.instances", spec.get("instances")
     if action.kind == "set-routers":

@@ -30,9 +30,9 @@ from steps.schedules.start_for_clusters import (
 )
 
 REASON_LABEL = "tiphys.dev/binlog-backup"
-"""Label that groups the attempts to take one required backup, so that they can be counted for the backoff.
+"""Label shared by all attempts at the same base backup. The number of failed attempts determines the backoff.
 
-Its value identifies the binlog history and, if the archive has open gaps, the latest of them.
+The value identifies the binlog archive's GTID history. If the archive has open gaps, it also identifies the latest gap.
 """
 FIRST_BACKOFF, MAX_BACKOFF = timedelta(minutes=5), timedelta(hours=6)
 MAX_SILENCE = timedelta(minutes=10)
@@ -102,7 +102,7 @@ class ClusterRuns:
         self._replace_archivers(template, wanted)
 
     def remove_silent_archivers(self, status: BinlogStatus) -> None:
-        """Delete archivers that have stopped writing. The next reconciliation starts a new one."""
+        """Delete binlog archivers that have stopped writing. The next reconciliation starts a replacement."""
         for run in self._running(ARCHIVE):
             if min(status.silence, self._now - _created(run)) > MAX_SILENCE + status.max_lag:
                 self._remove(run, f"it has written nothing for {status.silence.total_seconds():.0f} s")

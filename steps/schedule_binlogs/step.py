@@ -45,8 +45,8 @@ def schedule_binlogs(namespace: str) -> ScheduleBinlogsOutputs:
     """Keep an archiver running for each cluster labelled tiphys.dev/binlogs: "on".
 
     The archiver's parameters, such as max-lag-seconds=30, come from the cluster's annotation
-    tiphys.dev/archive-binlogs. Also starts a backup if the archive has no backup to replay on, or none after its last
-    gap or fork.
+    tiphys.dev/archive-binlogs. The step also starts a backup if the archive has no base backup, or if a gap or fork
+    in the binlogs is newer than every backup.
     """
     return reconcile(client.connect(namespace), datetime.now(UTC))
 
@@ -89,9 +89,10 @@ def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
 
 
 def resume_if_needed(kube: Kube) -> None:
-    """Return the idle `schedule-binlogs` schedule to its normal interval if a cluster has enabled binlog archiving.
+    """Restore the normal interval of the CronWorkflow `schedule-binlogs` if any cluster has enabled binlog archiving.
 
-    The periodic `reap` job calls this function, because it runs more often than the idle schedule does.
+    While no cluster archives binlogs, that CronWorkflow runs rarely. The `reap` job runs more often, so it calls this
+    function.
     """
     if select_clusters(kube, BINLOGS_LABEL)[0]:
         set_idle(kube, idle=False)

@@ -42,7 +42,7 @@ FIXED_PARAMETERS: Mapping[str, Mapping[str, str]] = {
     PRUNE: {"dry-run": "false"},
     GAME_DAY: {"dry-run": "false"},
 }
-"""Extra parameters of scheduled runs, by template. They turn off `dry-run`, which is the default for pruning."""
+"""Extra parameters of scheduled runs, by template name. They turn off `dry-run`, so that the runs take effect."""
 
 SCHEDULED_TIME = "workflows.argoproj.io/scheduled-time"
 """Annotation that Argo sets on the runs of a CronWorkflow."""
@@ -120,7 +120,7 @@ def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hou
             log("run-not-created", cluster=cluster["metadata"]["name"], why=str(error))
     started = StartForClustersOutputs(len(clusters), created, " ".join(names))
     if problems and all_temporary:
-        # Argo retries the step, and the retry starts only the runs that are still missing.
+        # Raising Temporary makes Argo retry the step, which then starts only the missing runs.
         raise Temporary(" ".join(problems), outputs=started)
     problems += declaration_problems
     if max_age_hours and template != GAME_DAY:
@@ -269,7 +269,7 @@ def create_run(kube: Kube, run: Object) -> int:
         labels = existing["metadata"].get("labels") or {}
         wanted = run["metadata"]["labels"]
         if any(labels.get(label) != value for label, value in wanted.items() if label != INSTANCE_LABEL):
-            # An unrelated run, such as one from a webhook, has this name. Fail, so that the missed run is noticed.
+            # An unrelated Workflow already has the scheduled run's name. Fail, so that the missed run is noticed.
             raise ScheduleProblem(
                 f"today's run was not started, because the run {name} already exists and was not created by a "
                 f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). See `tiphys logs {name}`, "

@@ -135,7 +135,7 @@ def is_full(error: Exception) -> bool:
 def restore_through_open_connections(members: Mapping[str, Any], before: Mapping[str, Sequence[SavedVariable]]) -> None:
     """Restore dynamic variables over the existing connections, because members may refuse new connections.
 
-    A failure is only logged. The rollback that follows tries again.
+    A failure is only logged, because the full rollback of set-config runs next and restores the variables again.
     """
     for pod, connection in members.items():
         try:
@@ -172,7 +172,7 @@ def _set(connection: Any, scope: str, variable: SavedVariable) -> None:
     except mysql.connector.Error as error:
         if variable.value or error.errno != WRONG_VALUE:
             raise
-        # The variable may have been NULL, which is saved as "". The server rejected "", so use DEFAULT instead.
+        # A NULL value is saved as an empty string. If the server rejects that string, restore DEFAULT instead.
         query(connection, f"{sql}DEFAULT")
 
 

@@ -144,7 +144,7 @@ def config_as_in_spec(files: StoredConfig) -> tuple[StoredConfig, tuple[str, ...
     """Return the stored configuration with the ConfigMap reset to spec.mycnf, and the names of the removed settings."""
     spec, file = settings_of(files.mycnf or ""), settings_of(files.config_map)
     dropped = tuple(name for name in file if name not in spec)
-    # Keep any `loose_` prefix from spec.mycnf, because a server may not recognize an option that has it.
+    # Keep the `loose_` prefixes in spec.mycnf, because an unknown option without that prefix stops mysqld.
     return StoredConfig(
         files.mycnf, _merged(files.config_map, spec, dropped, loose_settings(files.mycnf or ""))
     ), dropped

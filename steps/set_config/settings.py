@@ -116,7 +116,7 @@ FORBIDDEN: dict[str, str] = {
         ),
         _INFORMATIONAL,
     ),
-    # The operator sets this in `common_gr_options` (cluster_controller.py, operator 9.1.0-2.2.2).
+    # The operator sets the exit action in `common_gr_options` (cluster_controller.py, operator 9.1.0-2.2.2).
     "group_replication_exit_state_action": "the operator sets it to ABORT_SERVER whenever a server joins the group, so "
     "that a failed member's container restarts and the operator can rejoin it",
     "disabled_storage_engines": "changing it would allow tables that the group cannot replicate",

@@ -104,7 +104,7 @@ def set_config(
     try:
         config_survey = inspect_config(kube, snapshot, credentials, requested)
     except StepError as error:
-        # Planning failed because a member or the ConfigMap is unavailable. Report any failed safety checks instead.
+        # Report any failed safety checks instead of the planning error.
         if guards:
             raise Refused.because([*guards, *forbidden(requested or [])]) from error
         raise
@@ -125,7 +125,7 @@ def set_config(
         raise Refused.because([*guards, *forbidden(requested or [])], planned)
     if config_survey.refusals:
         raise BadParameters(f"Nothing was changed: {'; '.join(config_survey.refusals)}.", planned)
-    # A resumed run has already changed spec.mycnf, so take the old value from the state saved in the cluster lock.
+    # A resumed run has already changed spec.mycnf, so read the original spec.mycnf from the cluster lock.
     old, new = (before.files if before else config_survey.plan.before).mycnf, config_survey.plan.after.mycnf
     git_change = gitops.announce(resource, {"mycnf": new} if new != old else {})
     if planned is not None:
@@ -153,7 +153,7 @@ def set_config(
 
 def refusals(snapshot: ClusterSnapshot, workflow: str) -> list[str]:
     """Return the reasons not to start now. Settings apply to all members, so all must be ONLINE."""
-    # Skip the cluster size check here. It is done later, and only if the plan requires a restart.
+    # Skip the cluster size check, because the caller runs it only if the change requires a restart.
     return reasons_not_to_restart(snapshot, allow_outage=True) + lock_refusals(snapshot.cluster, workflow)
 
 

@@ -127,7 +127,7 @@ def _on_each_member(
     results, failures = {}, []
     for pod, saved in before.members.items():
         if not addresses.get(pod):
-            # Fail if a member is unavailable, because it would restart with the new values still persisted.
+            # An unavailable member fails the rollback, because its mysqld-auto.cnf may still have the new values.
             if int(pod.rpartition("-")[2]) < instances:
                 failures.append(f"{pod}: it is unavailable")
             else:
@@ -163,7 +163,10 @@ def _differing_pods(kube: Kube, cluster: str, user: Credentials, before: SavedCo
 
 
 def _accepted(saved: SavedVariable, current: SavedVariable, files: StoredConfig) -> bool:
-    """Return whether a static variable matches its previous runtime value or its previously configured value."""
+    """Return whether a static variable has been rolled back.
+
+    It must equal either the value that the server ran with before the change, or the value that was configured then.
+    """
     written = saved.persisted or settings_of(files.config_map).get(saved.name, saved.value)
     return same_value(current.value, saved.value) or same_value(current.value, written)
 

@@ -52,7 +52,7 @@ USED = {
 }
 """Limits that can lock clients out if they are set too low. Each maps to the query for its current usage."""
 DEFAULTS = {"max_connections": 151, "max_user_connections": 0, "max_prepared_stmt_count": 16382}
-"""Default values of the limits in `USED` on MySQL 9.7.4.
+"""Defaults of the connection and prepared statement limits on MySQL 9.7.4.
 
 They are listed here because a server cannot report a variable's default once the variable has been changed.
 """

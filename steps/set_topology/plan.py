@@ -12,7 +12,7 @@ from steps.report.text import join_names
 OPEN_SECONDS = 10
 """Minimum age at which an open transaction is reported as a finding."""
 INCREMENT = 7
-"""Group Replication's default auto_increment_increment in multi-primary mode. Larger groups get a higher value."""
+"""The default `auto_increment_increment` in multi-primary mode. Tiphys raises it for groups with more members."""
 
 
 class Mode(StrEnum):

@@ -46,7 +46,7 @@ def write_through(
     first = primaries[0]
     with session(first.address, SERVER_PORT, credentials, what=first.pod) as connection:
         # Clear the rows of an earlier attempt by dropping the table.
-        # Do not use DELETE, because it would stop the applier on any member that is missing one of the rows.
+        # DELETE would be unsafe, because it stops the replication applier on a member that lacks one of the rows.
         query(connection, f"DROP TABLE IF EXISTS {TABLE}")
         for statement in CREATE:
             query(connection, statement)
@@ -80,7 +80,7 @@ def _write(address: str, credentials: Credentials, row: str, pods: dict[str, str
                     query(connection, f"INSERT IGNORE INTO {TABLE} VALUES (%s)", (row,))
                     return server
                 reason = f"it routes to server {server}, which does not accept writes"
-        except StepError as error:  # Retry, because the test table may not have replicated to that server yet.
+        except StepError as error:  # Retry, because the Router's server may not have the test table yet.
             reason = str(error)
     raise TimedOut(
         f"Router {router} does not accept writes: {reason}. Check its log (kubectl logs {router}), or delete its pod "

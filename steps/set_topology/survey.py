@@ -25,7 +25,7 @@ OPEN_SQL = (
     " JOIN performance_schema.threads t ON t.processlist_id = x.trx_mysql_thread_id"
     " WHERE t.type = 'FOREGROUND' AND t.processlist_id <> CONNECTION_ID() AND t.name = 'thread/sql/one_connection'"
 )
-# Match only the stages of group actions that a user started. Ignore member joins and the primary's routine work.
+# Match only group actions that a user started, such as a mode switch, and not member joins or routine work.
 STAGES_SQL = (
     "SELECT DISTINCT event_name FROM performance_schema.events_stages_current"
     " WHERE event_name LIKE 'stage/group_rpl/%' AND (event_name LIKE '%Primary Election%'"

@@ -39,7 +39,7 @@ def to_multi(
     # If an interrupted attempt already saved the original auto-increment settings, do not overwrite them.
     note = replace(note, numbers={**previous, **note.numbers})
     multi_primary.write(kube, cluster, note)
-    # Set the auto-increment variables before the switch, or Group Replication replaces their default values.
+    # Set the auto-increment variables first, because the switch overwrites them if they have their default values.
     _set_auto_increment(group.topology, credentials, numbers)
     if group.mode is not Mode.MULTI:
         _switch_mode(_reachable_member(group.topology), credentials, TO_MULTI, (), seconds)

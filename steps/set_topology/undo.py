@@ -66,7 +66,7 @@ def restore_single_primary(kube: Kube, cluster: Object, note: multi_primary.Mult
 def overdue_clusters(
     clusters: list[Object], phases: Mapping[str, str], now: datetime
 ) -> list[tuple[Object, multi_primary.MultiPrimaryMode]]:
-    """Return the multi-primary clusters that must switch back because the run that switched them has ended.
+    """Return the clusters that must return to single-primary mode because their set-topology run has ended.
 
     Args:
         phases: Phase of every workflow, by name.

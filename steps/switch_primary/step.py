@@ -153,7 +153,7 @@ def switch_primary(
                 "other runbook.",
                 outputs,
             )
-        held.keep()  # Do not release the lock here. `clean_up` releases it, and reports an error if that fails.
+        held.keep()  # Leave the cluster lock for `clean_up`, which reports an error if it cannot release it.
     try:
         # After an interrupted attempt, also delete any rows that its test clients left behind.
         traces.clean_up(kube, cluster, credentials, workflow, rows=interrupted is not None)

@@ -44,8 +44,8 @@ def drill_undo(namespace: str, cluster: str, workflow: str, keep_ledger: bool) -
     if resource is None:
         log("cluster-missing", why=f"cluster {cluster} does not exist, so it needs no rollback")
     elif not keep_ledger and (lock is None or lock.workflow == workflow):
-        # Keep the ledger (the table of test writes) if another run holds the lock and may be writing to it.
-        # Do not wait for a primary in multi-primary mode, because drills never run in that mode.
+        # Leave the test rows alone if another run holds the cluster lock, because that run may be writing them.
+        # Drills never run in multi-primary mode, so in that mode do not wait for a primary to delete their rows.
         seconds = 0.0 if multi_primary.read(resource) is not None else PRIMARY_TIMEOUT
         clear_ledger(kube, resource, {workflow}, seconds=seconds)
 
@@ -54,7 +54,7 @@ def undo(kube: Kube, cluster: Object, lock: ClusterLock) -> None:
     """Roll back the changes made by the run that holds a cluster lock, then release the lock.
 
     If a node cannot be uncordoned for lack of permission, the lock is still released, so that other runbooks can run.
-    The run's record in the cleanup journal is then kept, and `undo_entry` reports the node.
+    The copy of the lock in the cleanup journal is then kept, so that `undo_entry` reports the cordoned node later.
     """
     from steps.locks import cluster_lock, journal
     from steps.node_drain_drill.permissions import CordonNotRemoved
@@ -71,9 +71,9 @@ def undo(kube: Kube, cluster: Object, lock: ClusterLock) -> None:
 
 
 def undo_entry(kube: Kube, entry: Entry) -> None:
-    """Roll back a run from its record in the cleanup journal, then remove the record.
+    """Roll back a run's changes using `entry`, the copy of its cluster lock in the cleanup journal.
 
-    This works even if the run's cluster has been deleted.
+    The entry is removed afterwards. This works even if the run's cluster has been deleted.
     """
     from steps.locks import journal
 

@@ -161,7 +161,7 @@ class Applier:
         try:
             server.run("COMMIT")
         except mysql.connector.Error as error:
-            # The outcome is unknown. The next attempt checks the binary log to see whether the batch was committed.
+            # The COMMIT may have succeeded. The next attempt looks for the batch in the binary log to find out.
             raise Temporary(f"The commit of a batch was not confirmed (error {error.errno}).") from None
         self._batches += 1
         return True
@@ -180,7 +180,8 @@ class Applier:
 
     def _conflicts(self, batch: list[Change], *, locking: bool) -> dict[int, str]:
         tables = self._store.tables
-        # A batch needs no check if it only inserts into tables without foreign keys. MySQL itself rejects duplicates.
+        # Skip the conflict check for a batch that only inserts into tables without foreign keys.
+        # MySQL itself rejects any duplicate key in such a batch.
         if locking and not any(change.new or tables[change.table].definition.parents for change in batch):
             return {}
         with closing(open_database(":memory:")) as db:
@@ -194,7 +195,10 @@ class Applier:
 
     @contextmanager
     def _yielding(self) -> Iterator[list[bool]]:
-        """Kill any statement in the `with` block that waits for a row lock, because row events have no NOWAIT."""
+        """Kill any statement in the `with` block that waits for a row lock.
+
+        This imitates NOWAIT, which is not available for the row events that the BINLOG statement applies.
+        """
         done, interrupted = threading.Event(), list[bool]()
 
         def watch() -> None:
@@ -241,8 +245,8 @@ class Applier:
     def _rewrite_checked(self, rows: list[tuple[int, bytes]]) -> Iterator[_Step]:
         """Delete and reinsert child rows, with foreign key checks enabled for the insert.
 
-        The checks add the parent rows to the transaction's write set. Without them in the write set, a secondary could
-        apply this batch in parallel with a later client transaction that changes a parent row.
+        The checks add the parent rows to the transaction's write set. Otherwise a secondary could apply this batch in
+        parallel with a later client transaction that changes a parent row.
         """
         for table, image in rows:
             if self._store.tables[table].definition.parents:

@@ -16,7 +16,7 @@ from steps.undo_transaction.staging import ID, Staging
 from steps.undo_transaction.store import Change
 
 # In the SQLite tables below, `row` is a hash of a live row's key, and `rule` is the name of a constraint.
-# The column `value` is a hash of a key value. Values that are equal in the key's collation have the same hash.
+# The SQLite column `value` is a hash of a key's value, and is the same for values that the collation treats as equal.
 _FACTS = """
 CREATE TABLE conflicts (change INTEGER PRIMARY KEY, reason TEXT);
 CREATE TABLE edges (change INT, needs INT, PRIMARY KEY (change, needs)) WITHOUT ROWID;
@@ -196,7 +196,7 @@ class Checks:
         if not released or (child := self._related.get(key.child)) is None:
             return
         for index in table.indexes if self._locking else ():
-            # Also lock the parent row in the referenced index, because inserting a child row locks only that index.
+            # Also lock the parent row's entry in the referenced index, because a child insert locks only that entry.
             if index != table.key and index.columns[: len(columns)] == columns:
                 join = f"STRAIGHT_JOIN {table.name.sql} l FORCE INDEX ({quoted(index.name)})"
                 source = _differing(staging, columns, "<", f"{join} ON {_equal(columns, 'l', columns, 's')}")
@@ -208,7 +208,7 @@ class Checks:
     def _children(self, child: Definition, source: str) -> Iterator[list[list[str]]]:
         """Yield the live rows that reference the staged rows. Read them in pages, because there may be very many."""
         lock = self._lock("SHARE", "c")
-        # If the undo does not change the child table, any child row is a conflict, so the rows need not be listed.
+        # If the undo does not change the child table, any child row is a conflict, so only check that one exists.
         if child.name not in self._related.changed:
             yield self._server.fields(["id", "'-'"], f"(SELECT DISTINCT -s.{ID} AS id FROM {source}{lock}) found")
             return

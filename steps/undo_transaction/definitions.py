@@ -58,7 +58,7 @@ class Column(NamedTuple):
         value = f"LEFT({self.of(alias)}, {length})" if length else self.of(alias)
         if self.collation and self.kind not in ("enum", "set"):
             return f"WEIGHT_STRING({f'RTRIM({value})' if self.pads else value})"
-        if self.is_integer:  # Add 0 to remove the leading zeros of a ZEROFILL column.
+        if self.is_integer:  # Adding 0 to the value removes the leading zeros of a ZEROFILL column.
             return f"CAST({value} + 0 AS BINARY)"
         return value if length else self.exact(alias)
 

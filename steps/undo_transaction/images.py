@@ -45,7 +45,7 @@ class Projection:
         return result, at
 
     def of_values(self, values: Image) -> bytes:
-        """Return the selected columns as a row image, given the column values from `read_rows`."""
+        """Encode the selected columns of a row as a binary row image. `values` is a row from `read_rows`."""
         chosen = [values[position] for position in self.positions]
         return bitmap((at for at, value in enumerate(chosen) if value is None), len(chosen) + 1) + b"".join(
             filter(None, chosen)

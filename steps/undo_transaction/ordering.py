@@ -57,7 +57,7 @@ def _components(db: sqlite3.Connection, *arrays: memoryview) -> Iterator[tuple[i
                 index[current] = low[current] = visited = visited + 1
                 below[current], top = top, current
             (needed,) = db.execute(next_edge, (current, last_edge[current])).fetchone()
-            if needed and not index[needed]:  # Visit the unvisited dependency. The same edge is read again afterwards.
+            if needed and not index[needed]:  # Visit the dependency first, then return to this edge.
                 caller[needed], current = current, needed
             elif needed:
                 last_edge[current] = needed

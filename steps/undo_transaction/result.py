@@ -23,7 +23,7 @@ class Verdict(StrEnum):
 
 @dataclass
 class Sample:
-    """A row's values before the unwanted transactions, after them, and now. None means that the row did not exist."""
+    """A row's values before the transactions to undo, after them, and now. None means that the row is absent."""
 
     key: str
     before: Values | None

@@ -111,8 +111,8 @@ class _Attempt:
             result.verdict, result.problem = Verdict.INCOMPLETE, message.removeprefix(_UNCHANGED).rstrip(".")
             return
         if self._request.apply and not self._has_read_progress:
-            # Say only that this attempt changed nothing, because rows may have been changed before `argo retry`.
-            # `resumed` does not detect an earlier pod that released the cluster lock.
+            # Say "this attempt changed nothing", because an earlier pod may have changed rows.
+            # After `argo retry`, `resumed` is false if the earlier pod had released the cluster lock.
             message = message.replace(_UNCHANGED, "Refused, this attempt changed nothing: ")
         result.verdict, result.problem = Verdict.REFUSED, message
 
@@ -147,7 +147,7 @@ class _Attempt:
         if not (result.planned or result.conflicts or result.undone):
             result.verdict = Verdict.NOTHING_TO_DO
         elif request.apply:
-            # Treat the row count as incomplete, because a batch may commit without its COMMIT being acknowledged.
+            # Mark the count of undone rows as uncertain until the binlog is reread, in case a COMMIT goes unconfirmed.
             result.uncounted = True
             self._apply()
             scan.read_new_batches()
@@ -171,8 +171,8 @@ class _Attempt:
         checks = Checks(server, store.db, self._related)
         bar = Progress("Checking rows", store.value("SELECT COUNT(*) FROM changes"), "rows")
         for staging in self._stagings:
-            # Also check changes that are known conflicts, so that the changes that depend on them are found.
-            # Without this check, a restored child row could reference a new row that reuses its parent's key.
+            # Check even the changes that already have a conflict, in order to find the changes that depend on them.
+            # If such a dependency were missed, a restored child could reference a new row that reuses its parent's key.
             for chunk in chunks(store.changes(f"tbl = {staging.table.number}")):
                 server.run("BEGIN")
                 checks.examine(staging, chunk)

@@ -33,8 +33,8 @@ _RowChange = tuple[KeyedImage | None, KeyedImage | None, bytes | None]
 class Batch(NamedTuple):
     """A committed batch of an undo.
 
-    `run` is the name of the table in which that undo records its batches, and `undoes` is the GTID set that the undo
-    was asked to reverse.
+    `run` is the name of the undo's progress table, which gets one row per batch. `undoes` is the GTID set that the
+    undo was asked to reverse.
     """
 
     gtid: Gtid
@@ -140,13 +140,16 @@ class Scan:
                 statement = parse(query.readable, query.schema, query.sql_mode, bool(self._server.folds_case))
                 self._read_statement(gtid, statement, wanted)
             elif event.type == _XA_PREPARE and event.data[HEADER.size]:
-                # This flag marks XA COMMIT ... ONE PHASE, which leaves no prepared transaction behind.
+                # The one-phase flag is set (XA COMMIT ... ONE PHASE), so the transaction does not stay prepared.
                 self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
             elif event.type == _INCIDENT:
                 cannot_undo(f"the binary log reports lost events at {gtid}")
 
     def _add_batch(self, batch: Batch) -> bool:
-        """Record a batch if it undoes the requested transactions or reverses such an undo. Return True if recorded."""
+        """Record a committed batch of an earlier undo if it is relevant, and return whether it was recorded.
+
+        A batch is relevant if it undoes the requested transactions, or if it reverses another relevant batch.
+        """
         if not self._merged.contains(batch.undoes):
             return False
         self._merged |= GtidSet.of([batch.gtid])

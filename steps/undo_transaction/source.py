@@ -103,7 +103,7 @@ class Log:
         if not (remaining := len(missing)):
             return
         # The stream can also contain transactions that were committed after `executed` was read.
-        # Collect the GTIDs of transactions that are not in `executed`, so that they can be added to `known` too.
+        # Collect the GTIDs of newly committed transactions, so that the cursor's position (`known`) includes them.
         extra = []
         with follow(self._address, self._credentials, self.known) as stream, stream.long_timeout():
             for transaction in stream.reader.transactions():

@@ -42,7 +42,7 @@ class Staging:
         nullable = bitmap(range(self._count), self._count + 1)
         self._map = _EXACT_BIT_LENGTHS + names + types + packed(len(metadata)) + metadata + nullable
         vectors = [int(column.type[len("vector(") : -1]) for column in definition.columns if column.kind == "vector"]
-        # The server requires the dimensions of VECTOR columns in the optional metadata.
+        # MySQL requires the dimensions of VECTOR columns in the optional metadata of the table map event.
         if dimensions := b"".join(map(packed, vectors)):
             self._map += _VECTOR_DIMENSIONS + packed(len(dimensions)) + dimensions
         self._all = table.projection(range(self._count))
@@ -78,7 +78,7 @@ class Staging:
         """Return the SQL fragment `TABLE ON CONDITION` that joins a staged row to the live row with the same key."""
         key = self.table.definition.key
         assert key
-        # Compare whole columns, because MySQL cannot use a prefix index for a comparison with LEFT().
+        # Ignore key prefix lengths, because comparing prefixes with LEFT() would keep MySQL from using the index.
         parts = (part._replace(length=None) for part in key.parts)
         condition = " AND ".join(part.matches(live, part.of(staged)) for part in parts)
         return f"{self.table.name.sql} {live} ON {condition}"

@@ -34,7 +34,10 @@ GTIDS = Text("a GTID set", "A-Za-z0-9_:,-", 100_000, form="gtids")
 HISTORY = Text("the ID of a binlog history", "a-z0-9/-", 200)
 LOCK_SECONDS = 86400
 MAX_GTIDS_LENGTH = 10_000
-"""Maximum length of the output `undo-gtids`. Argo stores several copies in the Workflow, which is limited to 1 MiB."""
+"""Maximum length of the output `undo-gtids`.
+
+Argo stores several copies of each output in the Workflow object, which is limited to 1 MiB.
+"""
 
 Function = TypeVar("Function")
 
@@ -200,7 +203,7 @@ def _conclude(result: Result, namespace: str, advice: list[str]) -> UndoOutputs:
     if result.verdict == Verdict.REFUSED:
         raise Refused(result.problem, outputs)
     if result.uncounted:
-        # Do not suggest a dry run, because it would fail for the same reason as this run.
+        # Do not advise a dry run here, because it would hit the same error that kept this run from counting its rows.
         raise Incomplete(result.sentence, outputs)
     if result.verdict == Verdict.INCOMPLETE:
         next_step = "Run a dry run to see what remains" if result.problem else "The report lists the conflicts"

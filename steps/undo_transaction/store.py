@@ -156,7 +156,7 @@ class Store:
         self._set_touched(table, keys, "?3", "touched IS NULL", gtid)
 
     def untouch(self, table: Table, keys: Iterable[bytes], undone: GtidSet) -> None:
-        """Clear the conflict on each row in `keys` if the transaction that caused it is in the GTID set `undone`."""
+        """For each row in `keys`, clear its conflict if the conflicting transaction is in the GTID set `undone`."""
         self.db.create_function(
             "undone", 1, lambda gtid: bool(gtid) and " " not in gtid and undone.contains(GtidSet.parse(gtid))
         )

@@ -126,7 +126,10 @@ ACCEPTABLE = ("series", "downgrade", "operator", "removed-setting", "account", "
 def removed_between(
     table: Mapping[tuple[int, int], Sequence[str]], current: Version, target: Version
 ) -> dict[str, str]:
-    """Return the names in `table` that an upgrade removes, each with the release series that removed it."""
+    """Return the features that an upgrade removes, each with the release series that removed it.
+
+    `table` maps each release series to the names of the features that it removed.
+    """
     return {
         name: ".".join(map(str, series))
         for series, names in table.items()

@@ -118,7 +118,7 @@ def preflight(
     versions = server_versions(snapshot.topology, credentials)
     images = tags(snapshot.servers, SERVER_CONTAINER)
     previous_version = _previous_version(kube, snapshot, request.version)
-    # Also consider the versions in the image tags, because a pod runs its image's version once it restarts.
+    # Also consider the versions in the image tags, because a restarted server runs the version of its pod's image.
     all_versions = [*versions.values(), *(version for tag in images.values() if (version := parse(tag)) is not None)]
     path = upgrade_path(lowest(all_versions), request.version)
     highest = max(versions.values())
@@ -174,9 +174,9 @@ def _previous_version(kube: Kube, snapshot: ClusterSnapshot, target: Version) ->
     template_version = template_tag(servers, SERVER_CONTAINER)
     if template_version and template_version != str(target):
         return template_version
-    # An earlier run stopped partway, so use the version of the servers that it did not upgrade.
+    # An earlier upgrade stopped partway, so take the previous version from the servers that still run it.
     others = set(tags(snapshot.servers, SERVER_CONTAINER).values()) - {str(target), ""}
-    # Choose the lowest version. Use a tag that is not a version number only as a last resort.
+    # Choose the lowest version other than the target. Tags that are not version numbers sort last.
     return min(others, key=lambda tag: (parse(tag) is None, parse(tag), tag), default=requested or template_version)
 
 

@@ -98,7 +98,7 @@ class RollingUpgrade:
         )
         self.verify()
         # The caller is about to re-enable the StatefulSet's rolling updates, so check that spec.version is unchanged.
-        # With a reverted spec.version, the StatefulSet would roll the old image out to every server.
+        # If spec.version had been reverted, the StatefulSet would roll the old image out to every server.
         self._require_version()
 
     def _require_version(self) -> None:
@@ -182,4 +182,4 @@ class RollingUpgrade:
 
 
 ROUTER_LOOKS = 20
-"""The upgrade fails if a Router pod is unable to start for this many polls. There are two polls per second."""
+"""Number of polls, at two per second, after which a Router pod that cannot start fails the upgrade."""

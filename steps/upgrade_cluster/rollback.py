@@ -25,7 +25,7 @@ from steps.upgrade_cluster.images import ROUTER_CONTAINER, has_run, resume_updat
 from steps.upgrade_cluster.version_path import Back
 
 ROLLBACK_FAILED = "THE ROLLBACK ALSO FAILED"
-"""Prefix of the message that `try_rollback` returns if the exit handler or `reap` must finish the rollback."""
+"""Prefix of the message that `try_rollback` returns after a failed rollback."""
 NAME = "upgrade-cluster"
 """Name of the step. It is also stored in the `fault` field of the cluster lock."""
 OPERATOR_SECONDS = 120.0
@@ -219,7 +219,7 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
         kube,
         cluster,
         credentials,
-        # Allow an outage, because a cluster of one or two servers already needed `allow-outage` for the upgrade.
+        # Allow downtime, because the user already had to accept it to upgrade a cluster of one or two servers.
         RestartOptions(method=Method.POD, original_identities=identities, allow_outage=True),
         workflow=lock.workflow,
     )
@@ -229,8 +229,8 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
 def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     """Roll back an interrupted upgrade if that is possible in place. The exit handler and `reap` call this.
 
-    Nothing is done if the lock was recorded in a ConfigMap but was never set on the InnoDBCluster. In that case,
-    this run has changed nothing, and another run may have set the current version.
+    Nothing is done unless `lock` is set on the InnoDBCluster. A run that never acquired the lock has changed nothing,
+    and another run may have set the current version.
     """
     resource = kube.find("innodbclusters", cluster)
     if resource is None or read_annotation(resource) != lock:

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 AGE = Text("an age such as 24h", "0-9smhd", 12, first="0-9", last="0-9smhd", form="duration")
 ACCEPT = finding_names(example=",".join(list(ACCEPTABLE)[:2]))
 FAILED = "failed"
-"""Key under which the cluster lock stores the upgrade error after a rollback has started."""
+"""Key in the cluster lock's state for the error that caused the upgrade to be rolled back."""
 
 version_option = option(
     "--version",
@@ -157,8 +157,8 @@ def check_upgrade(
             accepted=finding.name in request.accepted,
         )
     summary = plan.describe(dry_run=dry_run)
-    # This step asks the user to update the version in Git only in a dry run or if the upgrade is refused.
-    # A real upgrade asks for the Git update in a later step, because Git must not change if the backup fails.
+    # Ask the user to update the version in Git only if the run ends here, after a dry run or a refusal.
+    # A real upgrade asks for the Git update later, because Git must not change if the pre-upgrade backup fails.
     ends_here = dry_run or bool(plan.refusals)
     change = git_change(resource, version) if ends_here and not (plan.is_done or plan.path.refused) else ""
     if plan.refusals:
@@ -220,7 +220,10 @@ def upgrade_cluster(
     change = git_change(resource, version)
 
     def failed_outputs() -> UpgradeClusterOutputs:
-        """Return the outputs of a failed upgrade. They ask for a Git update only if a server runs the new version."""
+        """Return the outputs of a failed upgrade.
+
+        They ask the user to update the version in Git only if some server already runs the new version.
+        """
         outputs = _outputs(kube, credentials, run)
         return replace(outputs, git_change=change) if version in outputs.version.split(",") else outputs
 
@@ -263,7 +266,7 @@ def upgrade_cluster(
         except Temporary:
             raise
         except StepError as error:
-            # Keep the cluster lock for the exit handler, unless a completed rollback has already released the lock.
+            # Leave the cluster lock for the exit handler. This has no effect if the rollback already released the lock.
             held.keep()
             error.outputs = error.outputs or failed_outputs()
             raise
@@ -278,9 +281,9 @@ def upgrade_cluster(
 
 
 def _target_release(kube: Kube, cluster: str, version: str) -> str:
-    """Resolve the requested version to a release.
+    """Return the full version to upgrade to. A series such as 9.7 is resolved to a release such as 9.7.4.
 
-    A series such as 9.7 never resolves to a release older than one that a server already runs.
+    If a server already runs a newer release of the series, that release is used.
     """
     return release_of(version, *tags(kube.servers(cluster), SERVER_CONTAINER).values())
 
@@ -316,7 +319,7 @@ def _upgrade_or_roll_back(
 
 
 def _release_lock(kube: Kube, cluster: str, workflow: str, outcome: str) -> None:
-    """Release the lock, unless the exit handler or `reap` must still finish the rollback."""
+    """Release the cluster lock, unless the rollback failed and the exit handler or `reap` must retry it."""
     if not outcome.startswith(ROLLBACK_FAILED):
         cluster_lock.try_to_release(kube, cluster, workflow)
 

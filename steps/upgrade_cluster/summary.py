@@ -10,7 +10,7 @@ from steps.mysql.restart import RestartEvent
 from steps.workload.measure import MeasuredImpact, WorkloadMeasurement
 
 ROUTERS = "routers"
-"""Name of the measurement phase that covers the Router upgrade. Server restarts use the pod name instead."""
+"""Label of the Router upgrade in the downtime measurements. Server restarts are labelled with the pod name."""
 SWITCH = "switch"
 
 

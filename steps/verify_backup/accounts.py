@@ -44,7 +44,7 @@ def compare_accounts(connection: Any, plan: RestorePlan, known: Iterable[str] = 
         ):
             differences.append(f"account {name} has a different password than in the backup")
         for grant in sorted(old_grants.keys() - new_grants.keys()):
-            # Skip grants on dropped objects. MySQL keeps such grants, but a restore cannot recreate them.
+            # Skip grants on dropped objects. The source server kept these grants, but a restore cannot recreate them.
             granted_object, column = object_of_grant(grant), old_grants[grant].lower()
             if granted_object in tables and column and f"\n  {column} " not in tables[granted_object].lower():
                 continue

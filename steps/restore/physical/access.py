@@ -35,6 +35,6 @@ def allowed_networks(pod: Object | None) -> Networks:
     addresses = [lookup(pod, "status", "podIP"), *(each["ip"] for each in lookup(pod, "status", "podIPs") or ())]
     own = {ip_network(address) for address in addresses if address}
     if any(network.is_loopback for network in own):
-        # On the local platform, a server listens on its own loopback address but connects from 127.0.0.1.
+        # When Tiphys runs locally, each server listens on a separate loopback address but connects from 127.0.0.1.
         own.add(ip_network("127.0.0.1"))
     return [*own, *configured_networks()]

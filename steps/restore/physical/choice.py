@@ -122,7 +122,7 @@ class NewCluster:
             except Temporary:
                 raise
             except StepError:
-                # This may be another tool's dump, so leave it to the later search for dumps to report any error.
+                # The name may refer to another tool's dump, so let the caller's search for dumps report the error.
                 return []
         usable = [item for item in found if not item.physical or (backup == "latest" and self.accepts(item))]
         if found and not usable:

@@ -19,7 +19,10 @@ METADATA = "mysql_innodb_cluster_metadata"
 _INCOMPATIBLE = frozenset({*range(3864, 3874), 1021, 1114, 3675})
 """CLONE errors that a retry cannot fix: a mismatched version, platform or setting, a missing plugin, or a full disk."""
 _SHELL_CHANNELS = ("mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__")
-"""Temporary channels that MySQL Shell uses to create a group. The creation fails if `mysqlsh.test` is removed."""
+"""Temporary replication channels that MySQL Shell uses while it creates a group.
+
+They must be kept, because creating the group fails if `mysqlsh.test` is removed.
+"""
 _FOREIGN_ACCOUNTS = rf"""
 SELECT user, host FROM mysql.user WHERE (user LIKE 'mysql\_innodb\_cluster\_%' OR user = 'tiphys_binlogs')
 AND CAST(user AS BINARY) NOT IN (
@@ -54,9 +57,9 @@ def watch_clone(connection: Any, donor: str, on_failure: Callable[[str], None]) 
     status = "SELECT state, source, pid, error_no, error_message FROM performance_schema.clone_status"
     for state, source, session_id, number, message in query(connection, status):
         if state == "In Progress" and donor and source != donor:
-            # Kill the clone, or the server would keep trying the old donor's address for five minutes.
+            # Kill the earlier attempt's clone, which would otherwise retry its donor's address for five minutes.
             log("clone-restarted", old_donor=source, donor=donor)
-            with suppress(mysql.connector.Error):  # The clone may have failed in the meantime.
+            with suppress(mysql.connector.Error):  # KILL fails if the clone has ended since it was listed.
                 query(connection, f"KILL QUERY {session_id:d}")
         if state == "Failed" and source == donor and number in _INCOMPATIBLE:
             raise StepError(
@@ -121,7 +124,7 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
         for account in query(connection, _FOREIGN_ACCOUNTS):
             query(connection, f"DROP USER {sql_account(account)}")
         for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
-            # On a secondary, an event is REPLICA_SIDE_DISABLED unless that server created it as the primary.
+            # A secondary reports an event as REPLICA_SIDE_DISABLED, unless it created the event as the primary.
             # Take each event's status from the manifest, because the backup may come from a secondary.
             if event[2].endswith("SIDE_DISABLED") or (event[2] == "ENABLED" and event[:2] not in enabled):
                 alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")

@@ -24,7 +24,7 @@ _MUST_MATCH = {
     "character_set_filesystem": "binary",
     **FULL_TEXT,
 }
-"""Variables that must match the source for the cloned files to be usable. Each maps to MySQL's default value."""
+"""MySQL's defaults for the variables that must match the source server, or the cloned data files are unusable."""
 _READ_ONLY_VOLUMES = ("secret", "configMap", "projected", "downwardAPI", "image")
 _FIRST_FLEXIBLE = (8, 0, 37)
 """The first MySQL version that can clone from a different patch release of the same series."""
@@ -66,7 +66,10 @@ def required_settings(manifest: Manifest) -> dict[str, str]:
 
 
 def added_settings(manifest: Manifest, chosen: Mapping[str, str]) -> dict[str, str]:
-    """Return the source server's non-default settings, except those in `chosen`, the new cluster's own `mycnf`."""
+    """Return the source server's non-default settings that the new cluster needs in its `mycnf`.
+
+    Settings that the user has already specified (`chosen`) are omitted.
+    """
     added = differences(manifest.settings.variables, DEFAULTS, [*RESULTS, *LIMITS, TRANSACTION_LIMIT])
     required = required_settings(manifest)
     added |= {name: value for name, value in required.items() if not same_value(value, _MUST_MATCH[name])}
@@ -118,7 +121,7 @@ def _keyring_problem(keyring: Mapping[str, Any] | None) -> str:
         return "the cluster would have no keyring"
     for kind in ("file", "encryptedFile"):
         if lookup(keyring, kind, "readOnly"):
-            # With `like`, a read-only keyring file is shared with the source, and a clone may still write to it.
+            # Refuse a read-only keyring, because a clone may write to the file, which `like` shares with the source.
             return f"keyring.{kind}.readOnly is set"
         for volume, source in (lookup(keyring, kind, "storage") or {}).items():
             if volume in _READ_ONLY_VOLUMES or lookup(source, "readOnly"):

@@ -43,9 +43,9 @@ from steps.restore.rows import Target
 BACKUP_ANNOTATION = "tiphys.dev/physical-backup"
 """Annotation with the name of the physical backup from which a cluster was created."""
 NEXT_PASSWORD = "nextRootPassword"
-"""The key in the root Secret that temporarily stores the new cluster's password.
+"""Key of the root Secret under which the new cluster's root password is kept during the restore.
 
-It is used while `rootPassword` is set to the password from the backup.
+Until the group exists, the usual key, `rootPassword`, must contain the password from the backup.
 """
 STALL_SECONDS = 1800.0
 """How long a restore may go without progress. It must cover image pulls and crash recovery after the clone."""
@@ -58,7 +58,10 @@ class NotStarted(StepError):
 
 
 class HeldBackup(PhysicalBackup):
-    """A backup whose data is not sent until `released` is set. The donor sends keep-alives in the meantime."""
+    """A physical backup whose data is held back until the event `released` is set.
+
+    In the meantime, the donor sends keep-alives to the cloning server.
+    """
 
     def __init__(self, backup: PhysicalBackup) -> None:
         vars(self).update(vars(backup))
@@ -206,7 +209,7 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     errors: deque[str] = deque(maxlen=1)
     failure: type[StepError] = NotStarted
     for _ in (attempts := poll(seconds, interval=0.5)):
-        # Ignore a temporary S3 failure, because the recipient reconnects and resumes by itself.
+        # Ignore a temporary S3 failure, because the cloning server reconnects to the donor and resumes by itself.
         if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
@@ -216,7 +219,7 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
         if isinstance(state, Target):
             bar.finish()
             return state
-        if change := donor.sent - bar.done:  # The change is negative if the server has restarted its clone.
+        if change := donor.sent - bar.done:  # The byte count drops if the clone has restarted.
             attempts.deadline = now() + seconds
             bar.advance(change)
             failure = TimedOut

@@ -94,8 +94,8 @@ def clone_backup(
             wanted, source = NewCluster(kube, bucket, cluster, requested, like).plan(opened)
             resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
             if source and source.name == cluster:
-                # Use a separate keyring, because a source cluster of the same name may still run in another namespace.
-                # A clone does not need the source's keys.
+                # Do not share the keyring, because a source cluster of the same name may run in another namespace.
+                # The new cluster does not need the source cluster's encryption keys to clone the backup.
                 separate_keyring(resource["spec"], cluster)
             # This call raises Refused if later steps would be unable to verify the cluster's certificates.
             tls.trust_for(kube, resource)
@@ -141,7 +141,7 @@ def finish_clone(
                 if later_settings.get("partial_revokes") == "ON":
                     allow_partial_revokes(target)
                 temporary_settings.remember(connection, state, [*recovery.SETTINGS, *state.source_values])
-                # The event scheduler was turned off only for the clone, so have the recovery turn it on at the end.
+                # The event scheduler was turned off for the clone, so turn it back on after the binlog replay.
                 if runs_events:
                     temporary_settings.forget(state, ["event_scheduler"])
                     state.settings["event_scheduler"] = "ON"
