@@ -117,7 +117,7 @@ class _Walker:
         self._lock = threading.Lock()
 
     def next_range(self, connection: Any) -> KeyRange | None:
-        """Return the next range, or None at the end of the table or after an error."""
+        """Return the next key range, or None at the end of the table or after an error."""
         with self._lock:
             low = self._low
             if low is None or self.found.error:
@@ -220,7 +220,7 @@ def checksum_again(connections: Sequence[Any], tables: Sequence[TableChecksums])
 
 
 def _try(found: TableChecksums, read: Callable[..., Checksum | None], *arguments: Any) -> Checksum | None:
-    """Call `read`. If it fails for a reason specific to this table, record the error and return None."""
+    """Call `read`. If it fails for a reason specific to one table, record the error and return None."""
     import mysql.connector
 
     try:

@@ -38,7 +38,7 @@ LiveCluster = Callable[[], tuple[Mapping[str, str], Credentials]]
 
 MAX_SNAPSHOTS = 3
 ARCHIVE_SECONDS = 120.0
-"""Seconds to wait for a stalled binlog archive to make progress. The archiver's maximum lag is added to this."""
+"""Seconds to wait for a stalled binlog archive to make progress, in addition to the archiver's maximum lag."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -180,7 +180,7 @@ class SourceComparison:
     def _compare_rows(
         self, source: SourceSnapshot, names: list[ObjectName], connections: list[Any]
     ) -> dict[ObjectName, str]:
-        """Compare the rows of the named tables. Return the tables to retry in a new snapshot, each with the reason."""
+        """Compare the rows of the tables in `names`. Return those that could not be compared, each with the reason."""
         by_ddl = "DDL changed it while it was read"
         errors = {name: source.checksums[name].error for name in names}
         uncompared = {name: by_ddl if name in source.changed else error for name, error in errors.items() if error}

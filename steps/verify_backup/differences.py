@@ -176,7 +176,7 @@ def describe_rows(source: TableChecksums, copy: TableChecksums, copy_rows: int) 
 
 
 def _joined(ranges: list[KeyRange]) -> list[KeyRange]:
-    """Return the key ranges sorted by the first column of their lower bound, with adjacent ranges merged."""
+    """Sort key ranges by the first column of their lower bound, and merge adjacent ranges."""
     joined: list[KeyRange] = []
     for keys in sorted(ranges, key=lambda keys: keys.low[:1]):
         if joined and joined[-1].high == keys.low:

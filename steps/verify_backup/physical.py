@@ -47,7 +47,7 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
         def build() -> tuple[Object, Object]:
             resource, secret = new_scratch(kube, order, workflow)
             spec, manifest = resource["spec"], backup.manifest
-            # Use a version and settings that suit the backup, because the source cluster may have changed since.
+            # Match the MySQL version and settings to the backup, because the source cluster may have been reconfigured.
             if version_problems(manifest.server_version, spec.get("version", "")):
                 spec["version"] = version_for(manifest.server_version)
             mycnf = spec.get("mycnf", "")
@@ -60,7 +60,7 @@ def clone_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> None
     if order.servers > 1:
         try:
             grow(kube, order.scratch, primary, order.servers, time.monotonic() - started)
-        except TimedOut as error:  # The backup is not at fault, because one server is already running on it.
+        except TimedOut as error:  # The backup is not at fault, because the first server started from its data.
             raise NotStarted(str(error)) from error
         for address in find_primary(kube, order.scratch).others:
             with session(address, SERVER_PORT, primary.credentials) as connection:

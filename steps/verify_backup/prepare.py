@@ -1,4 +1,7 @@
-"""The `verify-prepare` step, which selects the backup, reads the user's queries and writes the request."""
+"""The `verify-prepare` step, which selects the backup to verify and reads the user-defined queries.
+
+It writes a `VerificationRequest` for the later steps.
+"""
 
 from __future__ import annotations
 
@@ -202,7 +205,7 @@ def check_comparison(cluster: str, mode: str, compare: str, server: str | None, 
 
 
 def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
-    """Return whether a cluster has binlog archiving enabled, or was deleted and left an archive."""
+    """Return whether binlog archiving is enabled for a cluster. For a deleted cluster, check for an archive in S3."""
     if (found := kube.find("innodbclusters", cluster)) is None:
         return bool(bucket.folders(f"{FOLDER}/{kube.namespace}/{cluster}/"))
     return (with_declared(kube, found)["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on"
@@ -211,7 +214,7 @@ def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
 def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False) -> Manifest | str:
     """Return a backup's manifest, or an error message if the manifest is damaged.
 
-    Problems that do not indicate a damaged backup are raised as exceptions instead.
+    Any other problem raises an exception, because it does not mean that the backup is damaged.
 
     Args:
         key: The manifest's S3 key.

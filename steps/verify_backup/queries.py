@@ -117,7 +117,7 @@ def _is_respelled(value: Any, written: Any) -> bool:
 
 
 def run_queries(target: Target, questions: Sequence[UserQuery], moment: datetime, timeout: float) -> list[QueryResult]:
-    """Run each query in its own read-only session, and compare its result with the expectation.
+    """Run each query in its own read-only session, and compare its result with its `expect` value.
 
     Args:
         moment: The time of the backup's snapshot.
@@ -160,7 +160,7 @@ def _run_query(target: Target, user_query: UserQuery, snapshot_time: datetime, t
 
 
 def _rows(connection: Any, sql: str) -> tuple[list[tuple[Any, ...]], str]:
-    """Run a query. Return up to `MAX_ROWS` rows, and the reason if the result cannot be compared."""
+    """Run a query, and return up to `MAX_ROWS` rows. If the result cannot be checked, also return the reason."""
     cursor = connection.cursor()
     cursor.execute(sql)
     if not cursor.with_rows:

@@ -25,7 +25,9 @@ from steps.verify_backup.scratch_cluster import stop_events
 
 
 class ScratchRecovery:
-    """Replays a binlog archive, in one or more stages, into a scratch cluster to which `backup` was restored.
+    """Replays a binlog archive into a scratch cluster, in one or more stages.
+
+    `backup` must already have been restored into the scratch cluster.
 
     Attributes:
         result: The result of the replay so far. `result.transactions` is None before the first stage.
@@ -36,7 +38,7 @@ class ScratchRecovery:
         self.result = ReplayResult()
 
     def advance(self, gtids: GtidSet | None = None) -> None:
-        """Replay exactly the transactions in `gtids`, or the whole archive if it is None.
+        """Replay exactly the transactions in `gtids`, or the whole binlog archive if `gtids` is None.
 
         Raises:
             Temporary: S3 or the scratch cluster is unavailable. Calling this again resumes the replay.
@@ -56,7 +58,7 @@ class ScratchRecovery:
         )
 
     def replay(self, plan: RecoveryPlan, *, accept_missing: bool = False) -> RestoreOutputs:
-        """Apply the plan's transactions that the scratch cluster does not have yet."""
+        """Apply the transactions in `plan`, skipping those that the scratch cluster already has."""
         if plan.backup.physical:
             with self._scratch.session() as connection:
                 plan = continuing(plan, read_baseline(connection))
@@ -81,8 +83,8 @@ class ScratchRecovery:
         with self._scratch.session() as connection:
             stop_events(connection)
             query(connection, "SET GLOBAL group_replication_transaction_size_limit = 0")
-            # A recovery ends by reverting to the server settings that are saved in its state.
-            # Save the current settings in the recovery's state, so that the event scheduler stays off afterwards.
+            # When a point-in-time recovery ends, it restores the server settings that are saved in `RecoveryState`.
+            # Save the current settings in `RecoveryState`, so that the event scheduler stays off after the recovery.
             current = {name: query(connection, f"SELECT @@global.{name}")[0][0] for name in SETTINGS}
             settings = {name: value for name, value in current.items() if value != "DISABLED"}
             state = read_recovery(connection) or RecoveryState(backup=backup.name, workflow="", settings=settings)

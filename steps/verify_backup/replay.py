@@ -101,7 +101,7 @@ def check_archive(
                 problem=f"The binlog archive has a gap after this backup: {span.gap} were purged before they "
                 "were archived. Recovery to a later time needs a newer backup."
             )
-        # Measure the RPO before the replay, or transactions committed in the meantime would be reported as lost.
+        # Measure the RPO before the replay, so that transactions committed during the replay are not reported as lost.
         rpo = _measure_rpo(extent, live)
         if rpo.problem:
             return rpo
@@ -123,9 +123,9 @@ def check_archive(
 
 
 def _find_history(bucket: Bucket, backup: Backup, *, wait: bool) -> Extent | None:
-    """Find the binlog archive that continues from a backup, and return its range of transactions or None.
+    """Return the range of transactions in the binlog archive that continues from a backup.
 
-    If `wait` is true, first wait for the archive to catch up with the backup.
+    Return None if there is no such archive. If `wait` is true, first wait for the archive to catch up with the backup.
     """
     for archive in archives_of(bucket, backup.namespace, backup.cluster):
         extent = archive.extent() if belongs_to(backup, archive.history) else None
@@ -158,7 +158,7 @@ def _behind_backup(extent: Extent, backup: Backup) -> ReplayResult:
 def _measure_rpo(extent: Extent, live: LiveCluster) -> ReplayResult:
     """Measure the RPO by comparing the binlog archive with the live cluster.
 
-    `extent` describes the range of transactions in the archive, and must have been read just before this call.
+    `extent` is the range of transactions in the archive. The caller must read it just before this call.
     """
     try:
         addresses, credentials = live()

@@ -92,7 +92,7 @@ def verify_late_report(namespace: str, workflow: str) -> VerifyReportOutputs:
 
 
 def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> VerifyReportOutputs:
-    """Build the report from the records that a run left in the bucket, unless it already has a report.
+    """Build a report from the records that a run left in the bucket. Do not rebuild a report that already exists.
 
     Args:
         bucket: The artifact bucket.
@@ -152,7 +152,7 @@ def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyR
         key = f"{VERIFICATIONS}/{result.order.backup}/{result.order.run}.json"
         bucket.put(key, json.dumps(summary(result, report), indent=1).encode())
         log("verdict-stored", key=key)
-    # Release the lease that has protected the backup from pruning since verify-prepare.
+    # Release the read lease that `verify-prepare` took to protect the backup from pruning.
     bucket.delete(f"{leases.FOLDER}/{result.order.backup}/{result.order.run}.lingers")
     return VerifyReportOutputs(
         result.outcome.value,

@@ -75,7 +75,7 @@ def provide_server(
     if workflow:
         found = kube.find("innodbclusters", order.scratch)
         if found and (found.get("status") or {}).get("createTime"):
-            # Recover any server that restarted during a replay, because it does not become ONLINE by itself.
+            # Bring back any server that restarted during a binlog replay, because it does not become ONLINE by itself.
             wait_for_servers(kube, order.scratch, root_credentials(kube, found))
         start_scratch(kube, order, workflow)
     if part is None:

@@ -57,7 +57,7 @@ REQUESTED = "tiphys.dev/requested-at"
 """Annotation that records when the scratch cluster was requested, as an ISO timestamp with milliseconds."""
 
 REMOVE_SECONDS = 240.0
-"""Timeout for the servers to stop during a removal."""
+"""Timeout for a scratch cluster's servers to stop when it is removed."""
 
 
 @dataclass(frozen=True)
@@ -202,7 +202,7 @@ def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[
     """Record the scratch cluster in the cleanup journal, and return the InnoDBCluster and Secret to create."""
     name = order.scratch
     # Do not overwrite a cleanup journal entry that another runbook in this workflow has written.
-    # The other runbook's cleanup also removes the scratch cluster.
+    # An existing journal entry is enough, because the cleanup of its runbook also removes the scratch cluster.
     if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
         journal.add(kube, name, ClusterLock(workflow, NAME, now()))
     owner = owner_of(kube, workflow)
@@ -246,7 +246,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
         if not (pods := kube.all("pods", f"{CLUSTER_LABEL}={name}")):
             break
         # Wait at least for the pods' termination grace period.
-        # Operator 9.1 sets the grace period to 120 s, which includes a 60 s sleep (cluster_objects.py).
+        # Oracle's operator 9.1 sets a grace period of 120 s, which includes a 60 s sleep (see its cluster_objects.py).
         timeout = max(seconds, *(float(pod["metadata"].get("deletionGracePeriodSeconds") or 0) for pod in pods))
         if elapsed > timeout:
             raise Temporary(f"{len(pods)} pods of scratch cluster {name} have not stopped in {timeout:.0f} s")

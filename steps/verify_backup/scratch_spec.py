@@ -39,7 +39,7 @@ copied either, because they could route the source's clients to the scratch clus
 
 
 def scratch_fields(source: SourceSpec, name: str) -> dict[str, Any]:
-    """Return the fields that the scratch cluster `name` takes from its source."""
+    """Return the spec fields that the scratch cluster `name` inherits from the source cluster."""
     spec = spec_for(source, name)[0]
     fields = {field: spec[field] for field in COPIED_FIELDS if spec.get(field)}
     if "metrics" in fields:  # Disable the ServiceMonitor, which would raise alerts about a temporary cluster.
@@ -61,8 +61,8 @@ def source_from_backup(kube: Kube, stored: str, backup: str, *, authenticated: b
     """Return the usable part of the spec stored in a backup, or None. Call this if the source cluster was deleted.
 
     The spec in an unencrypted backup is not authenticated, so anyone with write access to the bucket can modify it.
-    Because verifications run unattended, only the volume size and MySQL settings are taken from such a spec, and never
-    images, accounts or Secrets.
+    Verifications run unattended, so they take only the volume size and MySQL settings from such a spec. They never
+    use its images, accounts or Secrets.
     """
     if not stored:
         return None
@@ -71,7 +71,7 @@ def source_from_backup(kube: Kube, stored: str, backup: str, *, authenticated: b
     except BadParameters:
         log("warning-given", message=f"The InnoDBCluster spec in {backup} is damaged, so like=backup will fail.")
         return None
-    # Ignore the spec's version, because the scratch cluster uses the version of the backed-up server.
+    # Ignore the MySQL version in the stored spec, because the scratch cluster uses the version of the backed-up server.
     source.spec.pop("version", None)
     if not authenticated:
         reason = "the backup is not encrypted"

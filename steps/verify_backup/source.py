@@ -19,7 +19,7 @@ from steps.verify_backup.checksums import TableChecksums, checksum_snapshot
 from steps.verify_backup.inventory import Inventory, ObjectName, TableVersion, read_inventory, read_versions
 
 CATCH_UP_SECONDS = 300
-"""Timeout for the chosen server to apply the transactions that are already in the binlog archive."""
+"""Timeout for the source server to apply the transactions that are already in the binlog archive."""
 LOCK_TIMEOUT_SECONDS = 300
 """Seconds to wait for running DDL to finish before taking a snapshot."""
 
@@ -43,16 +43,19 @@ class SourceSnapshot:
 
 
 def choose_server(cluster: str, addresses: Mapping[str, str], credentials: Credentials, wanted: str) -> Member:
-    """Return the server selected by `wanted`. The default is the secondary with the least lag, or the only server.
+    """Return the server that `wanted` selects.
+
+    If `wanted` is empty, choose the secondary with the least lag. In a single-server cluster, choose its only server.
 
     Raises:
-        StepError: That server is not ONLINE.
+        StepError: The selected server is not ONLINE.
     """
     topology = majority_topology(cluster, len(addresses), *read_views(addresses, credentials))
     online = [member for member in topology.members if member.state == "ONLINE" and member.address]
     if not online:
         raise Temporary(f"{cluster} has no ONLINE member ({topology.summary()}). Run check-cluster.")
-    if topology.primary is None:  # The group is in multi-primary mode.
+    # A group in multi-primary mode has no single primary, so treat the first ONLINE member as the primary.
+    if topology.primary is None:
         topology = replace(topology, primary=online[0])
     if (wanted == "secondary" or (not wanted and len(addresses) > 1)) and not topology.secondaries:
         raise Temporary(

@@ -233,7 +233,7 @@ def _unfinished(
     restoration: RestoreResult | None,
     checks: DataResult | None,
 ) -> str:
-    """Describe the first stage that did not finish, or return "" if all of them did."""
+    """Describe the first verification stage that did not finish, or return "" if all of them did."""
     if objects is None:
         return "not all files of the backup were read"
     if order.mode == "objects":

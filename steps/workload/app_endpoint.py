@@ -17,7 +17,7 @@ from steps.parameters import Text
 ANNOTATION = "tiphys.dev/app-url"
 """InnoDBCluster annotation with the application URL. It is used if `--app-url` is not set."""
 NONE = "none"
-"""The `--app-url` value that disables application monitoring even if the cluster has the annotation."""
+"""The `--app-url` value that disables application monitoring even if the cluster is annotated with a URL."""
 
 
 class AppUrl(Text):

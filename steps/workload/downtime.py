@@ -71,7 +71,10 @@ class Downtime:
 
 
 def baseline_interval(acknowledged: Iterable[float], before: float) -> float:
-    """Return the median interval in seconds between acknowledgements up to `before`, or 0 for fewer than two."""
+    """Return the median interval between acknowledgements, in seconds.
+
+    Only acknowledgements up to the time `before` are used. Return 0 if there are fewer than two.
+    """
     gaps = [later - earlier for earlier, later in pairwise(sorted(at for at in acknowledged if at <= before))]
     return statistics.median(gaps) if gaps else 0.0
 

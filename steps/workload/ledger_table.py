@@ -20,7 +20,7 @@ from steps.workload.write_clients import CREATE
 _KEPT = -1
 """Reserved value of the `client` column. A row with this value protects its run's test rows from cleanup."""
 _DIVERGED = 1
-"""Value of the `attempt` column in a marker row. It means that the run's test rows differ between members."""
+"""Value of the `attempt` column in the row that marks a run's test rows as different between members."""
 _MISSING = (1049, 1146)
 """MySQL error numbers for an unknown schema and an unknown table."""
 _LOCK, _LOCK_SECONDS = "tiphys.ledger", 20
@@ -51,7 +51,7 @@ def prepare(connection: Any, run: str) -> None:
 def clear(connection: Any, run: str) -> int:
     """Remove a run's test rows and return how many there were.
 
-    Do nothing if the table is kept as evidence that the members have diverged.
+    Do nothing if `tiphys.ledger` is being kept as evidence that the members have diverged.
     """
     with _exclusive(connection):
         rows = 0 if _has_evidence(connection) else _row_counts(connection).get(run, 0)
@@ -63,7 +63,7 @@ def clear(connection: Any, run: str) -> int:
 def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
     """Remove the test rows of `runs`, drop the table if no rows remain, and return the runs that had rows.
 
-    The table is left unchanged if it is kept as evidence that members have diverged. Concurrent calls are safe.
+    `tiphys.ledger` is left unchanged if it is kept as evidence that members have diverged. Concurrent calls are safe.
     """
     import mysql.connector
 
@@ -78,7 +78,7 @@ def clear_all(connection: Any, runs: Collection[str]) -> list[str]:
             return cleared
     except mysql.connector.Error as error:
         if error.errno in _MISSING:
-            return []  # Another session has just dropped the table.
+            return []  # Another session has just dropped `tiphys.ledger`.
         raise
 
 
@@ -88,13 +88,13 @@ def keep(connection: Any, run: str) -> None:
 
 
 def keep_as_evidence(connection: Any, run: str) -> None:
-    """Record that a run's rows differ between members. Later cleanups then leave the table unchanged."""
+    """Record that a run's test rows differ between members, so that later cleanups leave `tiphys.ledger` unchanged."""
     with _exclusive(connection):
         query(connection, f"INSERT IGNORE INTO tiphys.ledger VALUES (%s, {_KEPT}, {_DIVERGED})", (run,))
 
 
 def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
-    """Return the row count and checksum of the test rows that are kept as evidence, keyed by table and run."""
+    """Return the count and checksum of the test rows kept as evidence of divergence, keyed by table and run."""
     import mysql.connector
 
     tables = (
@@ -117,7 +117,7 @@ def evidence(connection: Any) -> dict[tuple[str, str], tuple[int, int]]:
 
 
 def runs(connection: Any) -> list[str]:
-    """Return the names of the runs that have test rows, except for runs whose rows are marked to be kept."""
+    """Return the names of the runs that have test rows. Omit a run if its rows are marked to be kept."""
     sql = f"SELECT run FROM tiphys.ledger GROUP BY run HAVING MIN(client) <> {_KEPT}"
     return [str(row[0]) for row in query(connection, sql)]
 
@@ -178,7 +178,7 @@ def _rebuild_without(connection: Any, runs: Collection[str]) -> None:
 
 @contextmanager
 def _exclusive(connection: Any) -> Iterator[None]:
-    """Serialize changes to the table, for example between an exit handler and reap. This lock is reentrant."""
+    """Serialize changes to `tiphys.ledger`, for example between an exit handler and `reap`. The lock is reentrant."""
     if query(connection, "SELECT GET_LOCK(%s, %s)", (_LOCK, _LOCK_SECONDS))[0][0] != 1:
         raise Temporary(
             f"Timed out after {_LOCK_SECONDS} s waiting for another run to finish clearing tiphys.ledger. Try again."
@@ -189,7 +189,7 @@ def _exclusive(connection: Any) -> Iterator[None]:
 
 @contextmanager
 def _write_lock(connection: Any, *tables: str) -> Iterator[None]:
-    """Lock the tables against writes, so that an acknowledged write cannot be lost when a table is dropped."""
+    """Block writes to the given tables, so that an acknowledged write cannot be lost when a table is dropped."""
     query(connection, f"LOCK TABLES {', '.join(f'{table} WRITE' for table in tables)}")
     with _finally(connection, "UNLOCK TABLES"):
         yield

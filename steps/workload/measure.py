@@ -75,7 +75,7 @@ class MeasuredImpact:
     application: HttpAvailability | None = None
 
     def resumed(self) -> MeasuredImpact:
-        """Return a copy that is marked as partial, for a run that resumed after an interrupted attempt."""
+        """Return a copy of this result that is marked as partial. Use it if the run resumed after an interruption."""
         return replace(self, gaps=(*self.gaps, EARLIER), partial=True)
 
     @property
@@ -120,7 +120,7 @@ class MeasuredImpact:
 
 
 def _format_downtime(seconds: float | None) -> str:
-    """Format a downtime. A partial measurement is shown as unknown, because it could be mistaken for the total."""
+    """Format a downtime. If only part of the run was measured, show it as unknown rather than understate it."""
     return "unknown" if seconds is None else f"{seconds:.3f} s"
 
 
@@ -319,7 +319,7 @@ class WorkloadMeasurement:
         try:
             self._on_primary(prepare=False)
         except StepError as error:
-            # Only log the error. The exit handler or `reap` removes the rows once the cluster has a primary again.
+            # Only log the error, because the exit handler or `reap` removes the test rows once there is a primary.
             log("ledger-not-cleared", cluster=self._cluster, why=str(error))
 
     def _on_primary(self, *, prepare: bool) -> None:

@@ -70,7 +70,8 @@ def servers(
     real.apply(workload("StatefulSet", cluster, NAMESPACE, spec, labels=labels))
     real.running(NAMESPACE, cluster, 1)
     with real.allow_nodes(nodes[1:], cluster):
-        real.kubectl("cordon", drained_node)  # With only two nodes, a second pod could be placed there.
+        # Cordon `drained_node` during the scale-up, because with only two nodes it could receive a second pod.
+        real.kubectl("cordon", drained_node)
         real.kubectl("scale", "statefulset", cluster, "-n", NAMESPACE, "--replicas=3")
         real.running(NAMESPACE, cluster, 3)
         real.kubectl("uncordon", drained_node)

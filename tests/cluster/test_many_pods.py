@@ -27,7 +27,7 @@ def test_full_node_is_drained_and_its_duration_recorded(
     count = min(WANTED, room)
     guarded = max(1, count // 10 // 2)
     many = count - 2 * guarded - 1
-    # Pin these pods to the node, so that restarting them elsewhere does not add load to the measurement.
+    # Pin the `many` pods to the drained node, because starting replacements elsewhere would distort the measurement.
     bound = {RUN_LABEL: run, HOSTNAME: real.get("nodes", drained_node)["metadata"]["labels"][HOSTNAME]}
     real.apply(
         workload("Deployment", "many", namespace, pod_spec(run, end=1, nodeSelector=bound), replicas=0),

@@ -93,7 +93,7 @@ class Archived:
     def archiving_across_forks(self, max_lag=1.0):
         """Run an archiver as `archiving` does, but continue if the source's GTID history diverges from the archive.
 
-        Like the real step, this then starts a new archive. `self.archive` refers to the new archive afterwards.
+        After a divergence, a new archive is started, as in the real step. `self.archive` then refers to the new one.
         """
         ended = threading.Event()
 

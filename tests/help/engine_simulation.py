@@ -33,7 +33,7 @@ Script = Callable[[str, Json], End | None]
 
 
 class World:
-    """The engine's environment: manifests, locks and the clock."""
+    """The manifests, locks and clock that the simulated workflow engine uses."""
 
     def __init__(self, *manifests: str, limits: Mapping[str, int] | None = None) -> None:
         self.now = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
@@ -55,7 +55,7 @@ class World:
 
 
 class Play:
-    """A simulated run of one workflow. `World` provides its manifests, locks and clock."""
+    """A simulated run of one workflow. A `World` object provides its manifests, locks and clock."""
 
     def __init__(self, world: World, manifest: str | Json, script: Script | None = None) -> None:
         workflow = yaml.load(manifest, yaml.CSafeLoader) if isinstance(manifest, str) else manifest
@@ -81,7 +81,7 @@ class Play:
         world = self.world
         outcome = advance(self.workflow, self.pods, world.now, world.lookup, world.locks)
         before = self.workflow
-        # Convert to JSON and back, as the API server does.
+        # Convert the Workflow to JSON and back, as the API server does.
         self.workflow = json.loads(json.dumps(outcome.workflow))
         for pod in outcome.create:
             node = pod["metadata"]["annotations"][NODE_ID]
@@ -132,7 +132,7 @@ class Play:
                     changed = True
             if not changed:
                 return self
-        raise AssertionError("the workflow is still changing after the last pass")
+        raise AssertionError("the workflow is still changing after the maximum number of reconciliation passes")
 
     def wait(self, seconds: float) -> Play:
         """Advance the clock and continue the run."""
@@ -140,7 +140,7 @@ class Play:
         return self.go()
 
     def phases(self) -> dict[str, str]:
-        """Return the phase of each node, keyed by node name without the workflow's name."""
+        """Return the phase of each workflow node. The keys are the node names without the workflow name prefix."""
         name = self.workflow["metadata"]["name"]
         return {n["name"].removeprefix(name) or ".": n["phase"] for n in self.status.get("nodes", {}).values()}
 

@@ -55,7 +55,7 @@ def state(drills: str, *, ran: int | None = None, **changes: Any) -> State:
 
 
 def record(number: int, fault: str, downtime: float | None, **changes: Any) -> Record:
-    """Return the game day history record for a run `number` weeks into 2026."""
+    """Return the history record of a game day drill that ran `number` weeks after the start of 2026."""
     like = plan.read(fault)[0].like
     values: dict[str, Any] = {
         "run": f"old-{number}",

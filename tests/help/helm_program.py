@@ -41,7 +41,7 @@ def find_or_install() -> str:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not target.exists():
             with tempfile.TemporaryDirectory(dir=target.parent) as work:
-                # The downloaded binary may be a link into the temporary package cache, so move a copy of it into place.
+                # Install a copy of the downloaded binary, which may be only a link into the temporary package cache.
                 Path(shutil.copy(_download(Path(work)), work)).replace(target)
     return str(target)
 

@@ -138,8 +138,8 @@ class RandomHistory:
                 f"RENAME COLUMN {column} TO {new}",
             ]
         )
-        # A column rename must never be skipped.
-        # Without the rename, later row events would still apply, but the equivalent SQL would use a missing column.
+        # Never let a test skip a column rename.
+        # If a rename were skipped, later row events would still apply, but their SQL would refer to an unknown column.
         self._run(f"ALTER TABLE {table} {clause}", skippable="RENAME" not in clause)
 
     def change_index(self):

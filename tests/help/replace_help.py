@@ -69,7 +69,7 @@ def definitions(connection: Any, *schemas: str) -> dict[str, Any]:
 
 
 def leftovers(connection: Any) -> list[str]:
-    """Return the schemas, tables, triggers and constraints that have temporary names."""
+    """Return the schemas, tables, triggers and constraints that still have a temporary name from a restore."""
     columns = {
         "schemata": "schema_name",
         "tables": "table_name",

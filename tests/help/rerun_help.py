@@ -26,5 +26,5 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         state.teardown_exact(module.parent)  # type: ignore[arg-type]
     except (Exception, pytest.fail.Exception):
         # Print the error instead of raising it, so that a failed teardown of the first attempt does not fail the retry.
-        # pytest runs all finalizers before it raises, so no cleanup is skipped.
+        # pytest runs all finalizers before it raises a teardown error, so no cleanup is skipped.
         traceback.print_exc(file=sys.stderr)

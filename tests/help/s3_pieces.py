@@ -60,7 +60,7 @@ class GeneratedArchive:
         return self
 
     def back_up(self, number):
-        """Store the manifest of a backup that includes all transactions through archive file `number`.
+        """Store the manifest of a backup that contains the transactions of all archive files up to `number`.
 
         Return the backup's name.
         """

@@ -84,7 +84,7 @@ def read_state(host: str, user: str, password: str) -> State:
                 state["rows", *name] = _read_rows(cursor, quote(*name))
             elif kind == "columns" and ("views", *name[:2]) in state:
                 # Ignore the nullability and default of a view's columns.
-                # MySQL recomputes them whenever a base table is altered, using that statement's SQL mode.
+                # MySQL recomputes both attributes on each ALTER TABLE of a base table, using that session's SQL mode.
                 del attributes["is_nullable"], attributes["column_default"]
         return state
 

@@ -36,7 +36,7 @@ def put_backup(bucket, days, namespace="tiphys", content=b"rows"):
 
 
 def prune(bucket, cluster="demo", namespace="tiphys", created=None):
-    """Prune all but the last backup, as `prune-backups` does. Return the plan and the backups that were skipped."""
+    """Prune all but the newest backup, as `prune-backups` does. Return the prune plan and the skipped backups."""
     finish_removals(bucket, cluster, namespace, dry_run=False)
     plan = make_plan(bucket, read_catalog(bucket), cluster, namespace, RetentionRules(1, 0, 0, 0))
     kept = apply(bucket, plan)

@@ -28,7 +28,7 @@ def watched(platform: Platform, demo: str) -> Iterator[str]:
     platform.kube.label("innodbclusters", demo, {INCIDENTS_LABEL: "on"})
     yield demo
     platform.kube.label("innodbclusters", demo, {INCIDENTS_LABEL: None})
-    # A health check stores this annotation on a watched cluster. The chaos benchmark would report it as a leftover.
+    # Remove the annotation that a health check may have added, or the chaos benchmark would report it as a leftover.
     platform.kube.annotate("innodbclusters", demo, {SEEN_PRIMARY: None})
 
 
@@ -52,7 +52,10 @@ def reports_after(platform: Platform, cluster: str, dispatcher: str, act: Callab
 
 
 def primary_after_the_last_incident(platform: Platform, cluster: str) -> Member:
-    """Wait until the previous incident is too old for a new failure to be merged into it, and return the primary."""
+    """Wait until a new failure would count as a separate incident, and return the primary.
+
+    A failure that occurs soon after the previous incident is merged into that incident.
+    """
     primary = wait_until_healthy(platform, cluster).primary
     assert primary is not None
     conditions = platform.kube.get("pods", primary.pod)["status"]["conditions"]

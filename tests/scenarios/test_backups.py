@@ -126,7 +126,8 @@ def test_restore_into_a_new_cluster_matches_the_source(platform: Platform, demo:
     try:
         restored = platform.succeeds("restore", cluster=new, backup="latest", **{"from-cluster": demo}, **options)
         assert (restored.outputs["backup"], restored.outputs["change"]) == (backup.name, "created")
-        # On a slow machine, other scenarios commit more transactions than a restore will mark as executed.
+        # A restore marks the backup's GTIDs as executed only if there are at most `MAX_TRANSACTIONS` of them.
+        # On a slow machine, the other scenario tests can commit enough transactions to exceed `MAX_TRANSACTIONS`.
         within_limit = (
             sum(last - first + 1 for _, first, last in intervals(restored.outputs["gtid"])) <= MAX_TRANSACTIONS
         )
@@ -217,7 +218,7 @@ def test_reap_deletes_the_scratch_cluster_of_a_terminated_verification(
     assert platform.tiphys("terminate", name).returncode == 0
     platform.ended(name)
     assert found[0]["metadata"]["name"] in [item["metadata"]["name"] for item in platform.kube.all("innodbclusters")]
-    # Run `reap` without checking what it deleted, because a scheduled run may have deleted the cluster first.
+    # Do not check the outputs of `reap`, because a scheduled `reap` may already have deleted the scratch cluster.
     platform.run_schedule("reap")
     wait_for(lambda: not scratch_objects(platform), "the scratch cluster to be deleted")
     assert platform.kube.find("innodbclusters", demo) is not None

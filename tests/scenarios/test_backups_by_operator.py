@@ -41,7 +41,7 @@ def on_primary(platform: Platform, cluster: str, *statements: str) -> None:
 
 
 def test_operator_backup_can_be_restored_by_the_runbook_and_by_initdb(platform: Platform, demo: str) -> None:
-    # Drop the schema and use unique cluster names, so that a rerun does not find old tables or volume claims.
+    # Drop the test schema and use unique cluster names, so that a rerun does not find old tables or volume claims.
     on_primary(platform, demo, f"DROP SCHEMA IF EXISTS {SCHEMA}")
     elsewhere, filled = (f"{name}-{int(time.time()) % 100_000}" for name in ("elsewhere", "filled"))
     platform.succeeds("load-sample-data", cluster=demo, schema=SCHEMA, rows=20000)

@@ -1,4 +1,7 @@
-"""Tests of runbooks before and after s3-prefix is set. They use their own platform, as a prefix cannot be removed."""
+"""Tests of runbooks before and after `s3-prefix` is set.
+
+These tests start a separate local platform, because the prefix cannot be removed once it is set.
+"""
 
 from contextlib import closing
 

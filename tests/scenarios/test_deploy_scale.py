@@ -25,7 +25,7 @@ def run_sql(platform: Platform, cluster: str, host: str, port: int, sql: str) ->
 
 
 def checksums(platform: Platform, cluster: str, schema: str) -> set[tuple[tuple[str, int], ...]]:
-    """Return the distinct table checksums of a schema across members. Identical members yield one element."""
+    """Return the members' distinct checksums of a schema. The result has one element if all members agree."""
     tables = ("departments", "employees", "dept_manager", "dept_emp", "titles", "salaries")
     sql = "CHECKSUM TABLE " + ", ".join(f"{schema}.{table}" for table in tables)
     members = topology(platform, cluster).members

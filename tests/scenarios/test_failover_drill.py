@@ -115,7 +115,8 @@ def test_crash_drill_measures_client_downtime_and_loses_no_write(
     assert all(at is not None for at in times.values()), times
     # A killed member cannot announce that it is leaving, so the group first sees it as unreachable after 5 s.
     assert times["landed"] < times["unreachable"] < min(times["left"], times["elected"])
-    # Expulsion and election happen together, but allow a gap because they are polled on different members.
+    # The old primary is expelled at the same time as the new one is elected.
+    # Allow a gap between the expulsion and the election, because the drill observes them on different members.
     assert abs(times["left"] - times["elected"]) < 5
     assert times["elected"] <= times["routed"] <= times["first-write"] < times["whole"]
     numbers = report["numbers"]

@@ -23,7 +23,8 @@ def test_game_day_runs_drills_in_order_and_writes_a_combined_report(
     first, second = (platform.kube.get("workflows", run) for run in runs)
     assert first["status"]["finishedAt"] <= second["status"]["startedAt"]
     assert first["metadata"]["ownerReferences"][0]["uid"] == done.workflow["metadata"]["uid"]
-    # Guard against extra pods. On a real cluster, each pod adds 8 to 10 s because of Argo's 10 s requeue interval.
+    # Check that a drill runs only these four pods.
+    # On a real cluster, each extra pod would add 8 to 10 s because of Argo's 10 s requeue interval.
     assert set(step_phases(first)) == {"drill-preflight", "drill-measure", "drill-report", "drill-undo"}
 
     assert platform.tiphys("report", done.name, "--out", str(tmp_path)).returncode == 0

@@ -105,7 +105,7 @@ def test_each_real_failure_gives_its_cause(platform: Platform, tmp_path: Path) -
     primary_when_whole(platform)
 
     # Freeze the servers, so that they accept connections but never answer.
-    # The report must not give one of the earlier failures as the cause of the freeze.
+    # The incident report must not blame the freeze on a failure that was injected earlier.
     processes = [process_of(platform, member) for member in topology(platform, CLUSTER).members]
     try:
         for pid in processes:

@@ -41,7 +41,7 @@ def spread(platform: Platform, cluster: str) -> bool:
 
 @pytest.fixture
 def cluster(platform: Platform, demo: str) -> Iterator[str]:
-    """Wait until the cluster is healthy and spread out, and check afterwards that the drill cleaned up."""
+    """Wait for a healthy cluster with each member on its own node. After the test, check that the drill cleaned up."""
     wait_until_healthy(platform, demo)
     wait_for(lambda: sum(map(is_ready, platform.kube.routers(demo))) == 2, "the Routers to be ready")
     wait_for(lambda: spread(platform, demo), "each member to have its own node")

@@ -91,15 +91,16 @@ def is_ready(pod: dict[str, Any]) -> bool:
 
 
 async def healthy_pods(kube: Kube, name: str, servers: int) -> list[dict[str, Any]] | None:
-    """Return the server pods if every server reports the same ONLINE group of this size.
+    """Return the server pods if every server reports the same group of `servers` ONLINE members.
 
-    The cluster status cannot be used, because it stays ONLINE_PARTIAL after a scale-down until the next event.
+    The InnoDBCluster's status is not used, because after a scale-down it stays ONLINE_PARTIAL until the next event.
     """
     pods = await kube.list("pods", NAMESPACE, labels=f"component=mysqld,{names.LABEL_CLUSTER}={name}")
     if len(pods) != servers or not all(is_ready(pod) for pod in pods):
         return None
     if any(names.ANNOTATION_CREATION in (pod["metadata"].get("annotations") or {}) for pod in pods):
-        # The cluster is still being created. If killed now, it could restart from a member that is not in the metadata.
+        # Do not report the cluster as healthy while it is still being created.
+        # A group that is killed during creation could restart from a member that is not in the cluster metadata.
         return None
     if any(names.FINALIZER_MEMBER not in pod["metadata"]["finalizers"] for pod in pods):
         return None
@@ -204,7 +205,7 @@ async def test_cluster_survives_operator_kills_an_outage_scaling_and_deletion(
     await until(replaced, "the new pod in the group")
     assert await routed(kube, name, "SELECT COUNT(*) FROM kept.t") == [(1,)]
 
-    # Scaling up and back down keeps the volume claim.
+    # After scaling up and back down, the removed server's volume claim still exists.
     for servers in (4, 3):
         await kube.patch("innodbclusters", name, {"spec": {"instances": servers}}, NAMESPACE)
         await until(lambda servers=servers: healthy_pods(kube, name, servers), f"{servers} servers")

@@ -133,7 +133,7 @@ def test_errant_transaction_is_refused_then_discarded_by_a_clone(platform: Platf
         newest = sql(platform, demo, member.pod, "FLUSH LOCAL BINARY LOGS", "SHOW BINARY LOGS")[-1][0]
         purge = (f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")
         wait_for(lambda: len(sql(platform, demo, member.pod, *purge)) == 1, "the purge")  # noqa: B023
-    # Add the errant transaction at once. Otherwise, the operator would rejoin the member within a second.
+    # Add the errant transaction right after leaving the group, because the operator rejoins a member within a second.
     errant = ("SET GLOBAL super_read_only = OFF", f"SET gtid_next = '{ERRANT}'", "CREATE SCHEMA errant")
     sql(platform, demo, pod, "STOP GROUP_REPLICATION", *errant)
     before = claims(platform)

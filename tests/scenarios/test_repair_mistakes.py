@@ -106,7 +106,7 @@ class Repairs:
         assert not cluster_lock.read(self.platform.kube.cluster(CLUSTER))
 
     def deleted_rows_present(self):
-        """Count how many of the original rows that `WRONG_DELETE` removes are present: customers, orders and items."""
+        """Return how many of the original customers, orders and items targeted by `WRONG_DELETE` currently exist."""
         return self.shop.sql(
             f"SELECT COUNT(DISTINCT c.id) + COUNT(DISTINCT o.id) + COUNT(i.id) FROM shop.customers c"
             f" LEFT JOIN shop.orders o ON o.customer = c.id AND o.id < {3 * CUSTOMERS}"
@@ -185,7 +185,8 @@ def interrupted_undo(repairs):
                     time.sleep(chance.uniform(0, 2))
                 else:
                     repairs.wait_for_rows(chance.randint(1, 500))
-                # For every third kill, delete the pod instead. The step then gets SIGTERM and one second to exit.
+                # For every third kill, delete the pod instead of sending SIGKILL.
+                # A step whose pod is deleted gets SIGTERM and has one second to exit.
                 if len(killed) % 3 == 2:
                     platform.kube.delete("pods", pod["name"], grace_seconds=0)
                 else:

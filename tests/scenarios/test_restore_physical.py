@@ -42,8 +42,8 @@ def change_root_password(shop, password):
 def restore_with_killed_pod_and_sidecar(platform, **parameters):
     """Run a physical restore with three faults.
 
-    The step is killed during the copy, its retry is forced to use another address, and the operator's sidecar fails
-    after the clone.
+    The restore step is killed while it copies the data. Its retry has to use a different address. After the
+    clone, the operator's sidecar fails.
     """
     kube = platform.kube
     run = platform.submit("restore", cluster=COPY, create="true", backup="latest", from_cluster=SOURCE, **parameters)

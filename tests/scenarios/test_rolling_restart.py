@@ -47,7 +47,7 @@ def promote_unregistered_member(platform: Platform, cluster: str) -> str:
             query(connection, "SELECT group_replication_set_as_primary(%s)", [group.member_in_pod(pod).id])
         if snapshot(platform, cluster).pending.primary_unregistered:
             return pod
-    raise AssertionError(f"the operator registered the member first in all {TRIES} attempts")
+    raise AssertionError(f"in all {TRIES} attempts, the operator registered the member before it became the primary")
 
 
 def test_unregistered_primary_blocks_runbooks_until_switch_primary_repairs_it(platform: Platform, demo: str) -> None:

@@ -48,7 +48,7 @@ def test_switch_to_an_unknown_pod_is_refused(platform: Platform, demo: str) -> N
 @pytest.mark.soak
 def test_calendar_event_starts_a_run_that_succeeds(platform: Platform) -> None:
     async def patch_calendar(values: dict[str, Any]) -> dict[str, Any]:
-        """Patch the calendar event and return its previous settings."""
+        """Patch the calendar event `weekly-game-day`, and return its previous settings."""
         async with Kube.from_home(platform.home) as kube:
             before = await kube.get("eventsources", "calendar", NAMESPACE)
             patch = {"spec": {"calendar": {"weekly-game-day": values}}}

@@ -34,7 +34,10 @@ def core(api: ApiServer) -> Iterator[client.CoreV1Api]:
 
 
 def running(api: ApiServer, core: client.CoreV1Api, name: str = "a", ready: str = "True") -> Any:
-    """Create a pod with the status that a kubelet would report, and the launch file that exec reads."""
+    """Create a pod that appears to be running.
+
+    Like a kubelet, this sets the pod's status and writes the launch file, which the API server needs for exec.
+    """
     core.create_namespaced_pod(NAMESPACE, pod(name, NAMESPACE, nodeName="node-1"))
     status = {
         "phase": "Running",

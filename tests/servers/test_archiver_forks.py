@@ -53,7 +53,7 @@ def insert(shop, number):
 
 
 def overtake(shop, gtids):
-    """Commit transactions until the server has reused all the given GTIDs, then commit one more transaction."""
+    """Commit new transactions until the server has reassigned every GTID in `gtids`, and then commit one more."""
     shop.commit(*["UPDATE shop.t SET n = n + 1"] * (len(gtids - shop.executed()) + 1))
     assert shop.executed().contains(gtids)
 

@@ -240,7 +240,7 @@ def test_fork_blocks_recovery_to_latest_until_new_history_has_a_backup(make_worl
     assert len(plan().gtids) == 1
     world.kill_step()
     reset_gtids(primary)
-    # Reduce the account to the privileges that earlier Tiphys versions granted.
+    # Limit the archiver's account to the privileges that earlier Tiphys versions granted.
     sql(primary, "REVOKE SELECT ON performance_schema.replication_group_member_stats FROM tiphys_binlogs", insert)
     with pytest.raises(Refused, match=r"forked.*set until="):
         plan()

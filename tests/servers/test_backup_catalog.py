@@ -123,7 +123,10 @@ def test_unknown_backup_error_lists_the_newest_backups(bucket: Bucket) -> None:
 
 
 def test_tiphys_backup_without_a_manifest_is_rejected(bucket: Bucket) -> None:
-    """MySQL Shell accepts any dump with `@.done.json`, even if the backup was killed later or is partly deleted."""
+    """A Tiphys backup needs its manifest, although MySQL Shell accepts any dump that has `@.done.json`.
+
+    That file is also present if the backup was killed just after writing it, or has been partly deleted.
+    """
     bucket.put("backups/ours/@.json", b'{"dumper": "tiphys 0.1.0"}')
     bucket.put("backups/ours/@.done.json", b"{}")
     bucket.put("backups/demo-20260101-000000/shop@orders@0.tsv.zst", b"x")

@@ -100,7 +100,8 @@ def fill_from(connection: Any, files: dict[str, bytes], tmp_path: Path) -> None:
                     f"LOAD DATA LOCAL INFILE '{tmp_path}/rows' INTO TABLE {quoted(schema['schema'])}.{quoted(table)}"
                     f" CHARACTER SET utf8mb4 ({', '.join(fields)})" + (" SET " + ", ".join(setting) if setting else ""),
                 )
-                # Ignore the warning for loading '' into an ENUM without that member. The original value is stored.
+                # Loading '' into an ENUM that has no such member causes a warning.
+                # Ignore the ENUM warning, because the server still stores the original value.
                 assert [row for row in query(connection, "SHOW WARNINGS") if "column 'en'" not in row[2]] == []
         for name in sorted(files):
             if name.startswith(base + "@") and name.endswith(".triggers.sql"):
@@ -410,7 +411,7 @@ def test_backup_under_write_load_is_consistent_with_its_gtid_set(
     for manifest in manifests:
         assert manifest.tables["busy"]["a"] == manifest.tables["busy"]["b"]
     assert manifests[0].rows < manifests[1].rows < 2 * query(connection, "SELECT COUNT(*) FROM busy.a")[0][0]
-    # Each transaction adds one row to each table, so the GTID count grows by as much as a table's row count.
+    # Each transaction adds one row to each table, so the GTID count and the row count must grow equally.
     first, last = (transactions(each.gtid_executed) for each in manifests)
     assert last - first == manifests[1].tables["busy"]["a"] - manifests[0].tables["busy"]["a"]
     query(connection, "DROP SCHEMA busy")

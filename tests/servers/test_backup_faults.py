@@ -1,4 +1,7 @@
-"""Tests that backups and restores with S3 faults succeed, or fail clearly and leave nothing that looks complete."""
+"""Tests of backups and restores while S3 fails.
+
+Each operation must either succeed, or fail with a clear error and leave nothing that looks complete.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ TABLES = ("shop.large", "shop.small")
 
 
 def least_memory() -> int:
-    """Return the smallest memory limit, in MiB, that allows two readers.
+    """Return the smallest memory limit, in MiB, at which a backup can use two reader connections.
 
     At this limit, even small chunks need multipart uploads.
     """
@@ -150,7 +153,7 @@ def target(server: Server, manifest: Manifest) -> Server:
 
 @pytest.fixture
 def populated(server: Server, manifest: Manifest, direct: Bucket) -> None:
-    """The server with the schema shop, in which one row is large enough to need a multipart upload."""
+    """A server with the schema `shop`. One of its rows is so large that a backup needs a multipart upload."""
     with session(server.address, 3306, ROOT) as connection:
         if has_multipart_row(connection):
             return

@@ -97,7 +97,8 @@ STATEMENTS = (
     "CREATE VIEW gamma.`odd ``v`` %s` AS SELECT y.id AS `a``b`, '\\\\' AS `c;--` FROM beta.y",
     "CREATE ALGORITHM = TEMPTABLE VIEW gamma.top AS WITH RECURSIVE r AS (SELECT 1 AS n UNION ALL SELECT n + 1 FROM r"
     " WHERE n < 3) SELECT r.n, o.`a``b` FROM r LEFT JOIN gamma.`odd ``v`` %s` o ON o.`a``b` = r.n",
-    # The definer is dropped last, because a view cannot be created on top of a view whose definer is missing.
+    # Drop the definer's account only after creating the views.
+    # MySQL cannot create a view that selects from another view with a missing definer.
     "DROP USER 'no one'@'no.where'",
     # Events.
     "SET SESSION time_zone = '+05:30'",

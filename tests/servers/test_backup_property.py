@@ -285,7 +285,10 @@ def table_state(connection: Any, number: int) -> list[Any]:
 
 @pytest.fixture(scope="module")
 def regression_backup(connection: Any, bucket: Bucket) -> Iterator[tuple[S3Source, list[Any]]]:
-    """A backup of the REGRESSIONS tables, each in its own schema, and their state before they were dropped."""
+    """A backup of the tables in `REGRESSIONS`, and the original state of each table.
+
+    Each regression case has its own schema, which is dropped after the backup.
+    """
     clear(connection)
     before = []
     for number, statements in enumerate(REGRESSIONS.values()):

@@ -310,7 +310,8 @@ def test_scheduled_backup_waits_for_the_run_that_holds_the_cluster_mutex(holder:
         play(new_workflow(built("prune-backups"), cluster("shop"), day)) for day in ("20261120", "20261121")
     )
     assert (first.phase, second.phase) == ("Running", "Pending")
-    # Neither a verification, which uses its own scratch cluster, nor a run for another cluster has to wait.
+    # A verification does not wait for the cluster's mutex, because it works on a scratch cluster.
+    # A backup of a different cluster does not wait either.
     assert play(new_workflow(built("verify-backup"), cluster("shop"), "20261120")).phase == "Running"
     assert play(new_workflow(built("backup"), cluster("bank"), "20261120")).phase == "Running"
 
@@ -318,7 +319,8 @@ def test_scheduled_backup_waits_for_the_run_that_holds_the_cluster_mutex(holder:
 def test_every_template_that_changes_a_cluster_holds_its_lock(templates: list[dict[str, Any]]) -> None:
     free = {"check-cluster", "verify-backup", "incident-report", "notify-test", "dispatch-failure"}
     free |= {"reap-once", "check-all-clusters-once", "schedule-binlogs-once", "start-for-clusters"}
-    # These templates use a separate mutex. If they held the cluster mutex, a child run that needs it would deadlock.
+    # These templates use a separate mutex instead of the cluster's.
+    # If a template held the cluster's mutex and started a child run that needs it too, they would deadlock.
     own = {
         "archive-binlogs": "binlogs-{{workflow.parameters.cluster}}",
         "game-day": "game-day-{{workflow.parameters.cluster}}",
@@ -331,7 +333,7 @@ def test_every_template_that_changes_a_cluster_holds_its_lock(templates: list[di
     for manifest in templates:
         name = manifest["metadata"]["name"]
         if name not in free:
-            # set-topology takes the mutex in each step, so that the mutex is free during the `lifetime` wait.
+            # `set-topology` takes the mutex per step, so that other runs can start during its `lifetime` wait.
             steps = [t for t in manifest["spec"]["templates"] if "container" in t and t["name"] != "tiphys-notify"]
             holders = steps if name == "set-topology" else [manifest["spec"]]
             for holder in holders:

@@ -85,7 +85,7 @@ def test_readers_keep_their_snapshot_if_the_server_default_is_read_committed(con
 
 
 def test_snapshot_during_a_long_query_does_not_block_clients(connection: Any, shop: None) -> None:
-    """The snapshot must avoid FLUSH TABLES, which would block new statements on the table until the query ends."""
+    """The snapshot must avoid FLUSH TABLES, which would block new statements on a table while a slow query runs."""
     with session(STANDALONE, 3306, ROOT, read_timeout=120) as report:
         number = query(report, "SELECT CONNECTION_ID()")[0][0]
         running = threading.Thread(target=lambda: query(report, "SELECT SLEEP(100) FROM shop.counters WHERE id = 1"))

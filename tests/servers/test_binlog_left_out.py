@@ -1,4 +1,4 @@
-"""Tests of replaying statements on objects that were excluded from the backup, omitted or changed."""
+"""Tests of replaying binlog statements that refer to objects that are missing or different after the restore."""
 
 import subprocess
 

@@ -71,7 +71,7 @@ def check_history(seed, source, copy, bucket):
 
 
 def parents_of_excluded(oracle, wanted):
-    """Return the parent tables of excluded tables, according to their foreign keys.
+    """Return the tables that are referenced by the foreign keys of excluded tables.
 
     The reference server (`oracle`) still has the excluded child rows, so it may reject changes to these parents.
     """
@@ -90,7 +90,7 @@ def comparable(state, wanted, named):
             relevant = not any((part,) in named for part in name[::2] if kind == "role_edges" or part == name[0])
         elif kind == "schemata":
             relevant = wanted.schema(name[0])
-        else:  # Ignore the columns of views, because a view on an excluded table has none.
+        else:  # Ignore the columns of views, because MySQL lists no columns for a view on an excluded table.
             of_view = kind == "columns" and ("views", *name[:2]) in state
             relevant = wanted.table(*name[:2]) and tuple(name[:2]) not in named and not of_view
         if relevant:
@@ -99,7 +99,7 @@ def comparable(state, wanted, named):
 
 
 DEPEND_ON_OTHERS = ("unique_constraint_name", "table_comment", "is_updatable", "checksum")
-"""Attributes that the comparison ignores.
+"""Object attributes that are ignored when the recovered server is compared with the reference server.
 
 The checksum depends on the row format. The other attributes change if a referenced table is missing.
 """

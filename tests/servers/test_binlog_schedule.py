@@ -1,4 +1,7 @@
-"""Tests of the schedule that starts archivers, run against an API server and S3 with its own RBAC permissions."""
+"""Tests of the scheduled step that starts binlog archivers, against an API server and S3.
+
+The step runs with the RBAC permissions of its service account.
+"""
 
 import uuid
 from copy import copy

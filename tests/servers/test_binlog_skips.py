@@ -158,7 +158,7 @@ def test_deleting_parent_rows_after_skipped_drop_of_child_is_refused(source, cop
 
 
 def test_cascades_that_the_binary_log_does_not_record_are_followed(tmp_path, archive_bucket, copy, monkeypatch):
-    """Before MySQL 9.6, cascaded changes are not logged. `innodb_native_foreign_keys` restores that behaviour."""
+    """Before MySQL 9.6, the binary log omits foreign key cascades. `innodb_native_foreign_keys=ON` simulates this."""
     monkeypatch.setattr(mysql_group, "SETTINGS", mysql_group.SETTINGS + "loose_innodb_native_foreign_keys=ON\n")
     with mysql_group.mysql_group(tmp_path, [test_address(96, 43)]) as servers:
         source = Archived(servers, archive_bucket)

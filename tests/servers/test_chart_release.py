@@ -65,7 +65,7 @@ def test_upgrade_and_rollback_keep_the_kill_switch_and_the_journals(helm: Helm, 
     assert data("tiphys-settings")["max-concurrent-runs"] == "4"
     assert lost() == []
 
-    # Keep the release history, because Helm deletes it with a protobuf request that the local API server rejects.
+    # Keep the release history, because the local API server rejects the protobuf request that Helm sends to delete it.
     run("uninstall", "tiphys", "--keep-history")
     assert versions("workflowtemplates") == versions("cronworkflows") == []
     assert "deletionTimestamp" not in call(own_api, "GET", CORE)["metadata"]

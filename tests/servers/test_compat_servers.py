@@ -1,4 +1,4 @@
-"""Tests that calls written for release 777ac35 still work against an API server and MySQL."""
+"""Tests that code written for the Python API at commit 777ac35 still works against an API server and MySQL."""
 
 from contextlib import closing
 from pkgutil import resolve_name as old

@@ -79,7 +79,7 @@ def run_sql(server: Server, *statements: str) -> list[tuple[Any, ...]]:
 
 @pytest.fixture(scope="module")
 def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
-    """The servers of a deleted cluster. The second one stopped last and has one more row."""
+    """The servers of a deleted cluster. The second server stopped last and has one more row than the first."""
     with mysql_group(tmp_path_factory.mktemp("group"), [f"{HOST}.1", f"{HOST}.2"]) as found:
         for server in found:
             make = (
@@ -99,7 +99,7 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
             last, "DO SLEEP(1)", f"UPDATE {SCHEMA}.instances SET attributes='{{}}'", "INSERT INTO kept.t VALUES (2)"
         )
         run_sql(last, "STOP GROUP_REPLICATION")
-        # Create the channel and the account that a run leaves behind if it is killed while copying transactions.
+        # Simulate a run that was killed while copying transactions and left its replication channel and account behind.
         channel = "FOR CHANNEL 'tiphys_old_volumes'"
         run_sql(last, f"CHANGE REPLICATION SOURCE TO SOURCE_HOST='{HOST}.1', SOURCE_AUTO_POSITION=1 {channel}")
         run_sql(last, "SET sql_log_bin=0", "SET GLOBAL super_read_only=OFF", "CREATE USER tiphys_old_volumes@'%'")
@@ -125,7 +125,8 @@ def test_operator_gets_access_after_all_servers_have_caught_up(servers: list[Ser
         assert run_sql(server, "SELECT 1 FROM mysql.user WHERE user LIKE 'tiphys%'") == []
     first, last = (run_sql(server, "SELECT @@gtid_executed")[0][0] for server in servers)
     assert run_sql(servers[0], f"SELECT GTID_SUBTRACT('{last}', '{first}')") == [("",)]
-    # The old metadata must be dropped with binary logging on, because a server with a new volume replays the logs.
+    # Check that dropping the deleted cluster's metadata was written to the binary log.
+    # If the drop were not logged, a server with a new volume would recreate the old metadata from the binary log.
     assert run_sql(servers[0], f"SELECT GTID_SUBTRACT('{first}', '{last}') <> ''") == [(1,)]
     assert not any(OPERATOR.password in argument or ROOT.password in argument for argument in kube.arguments)
 

@@ -42,7 +42,7 @@ def nodes_and_pods(kube: Kube) -> Iterator[None]:
     make_book(kube)
     for number in (1, 2):
         kube.create("nodes", {"apiVersion": "v1", "kind": "Node", "metadata": {"name": f"node-{number}"}})
-    # The owner must exist, because pods without one are garbage-collected.
+    # Create the StatefulSet too, because a pod is garbage-collected if its owner does not exist.
     spec = {"serviceName": "demo", "selector": {"matchLabels": {"app": "db"}}, "replicas": 3}
     template = {"metadata": {"labels": {"app": "db"}}, "spec": {"containers": [{"name": "mysql", "image": "x"}]}}
     stateful = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "demo"}}
@@ -236,7 +236,10 @@ def test_interrupted_drain_stops_evicting_and_uncordons(kube: Kube, monkeypatch:
 
 
 def test_no_eviction_while_a_member_is_missing_from_the_group(kube: Kube) -> None:
-    """A disruption budget cannot prevent this eviction, because a pod becomes Ready before its member rejoins."""
+    """The drill itself must refuse to evict a server while the group is degraded.
+
+    A PodDisruptionBudget is not enough, because a pod becomes Ready before its member rejoins the group.
+    """
     kube.delete("poddisruptionbudgets", "demo-pdb")
     cluster = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": "demo"}}
     kube.create("innodbclusters", {**cluster, "spec": {"secretName": "none", "instances": 3}})
@@ -256,7 +259,10 @@ def test_undo_uncordons_only_the_nodes_of_its_workflow(kube: Kube) -> None:
 
 
 def test_reap_uncordons_the_nodes_of_deleted_workflows(kube: Kube) -> None:
-    """Reap finds a deleted workflow's cordon even without a cluster lock. A running drill's node stays cordoned."""
+    """`reap` uncordons the node of a deleted workflow, even if that workflow left no cluster lock.
+
+    The node of a running drill stays cordoned.
+    """
     workflow = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": "alive"}, "spec": {}}
     kube.create("workflows", workflow)
     kube.patch("nodes", "node-2", {"spec": {"unschedulable": True}})

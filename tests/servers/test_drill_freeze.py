@@ -51,7 +51,7 @@ def context(pod: OnePod) -> FaultContext:
 
 @pytest.fixture
 def process(context: FaultContext, tmp_path: Path) -> Iterator[ServerProcess]:
-    """A process that is identified by its PID file. Its name contains spaces and a parenthesis."""
+    """A stand-in for mysqld with a PID file. Its process name contains spaces and a parenthesis."""
     program = tmp_path / "my sql) d"
     program.symlink_to("/bin/sleep")
     with subprocess.Popen([str(program), "600"]) as running:

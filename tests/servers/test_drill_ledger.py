@@ -115,7 +115,7 @@ def test_downtime_matches_the_time_the_server_was_frozen(server: Server, connect
     measured = downtime(acknowledged(records), 0.0, frozen_at, until)
     check_length(measured, thawed_at - frozen_at)
     assert not measured.open and measured.worst in measured.outages
-    # No client timed out. The pending writes were acknowledged with their actual latency.
+    # No client timed out, so the writes that the freeze delayed are recorded as acknowledged, with their full latency.
     late = [a for record in records for a in record.attempts if a.latency is not None and a.latency > 0.8]
     assert late and all(a.outcome is Outcome.ACKNOWLEDGED for a in late)
     assert writes(records, Outcome.ACKNOWLEDGED) == ledger_table.ids(connection, "frozen")
@@ -178,7 +178,7 @@ def test_open_outage_counts_until_the_end_of_the_measurement(
 
 
 def _settled_ids(connection: Any, run: str) -> set[tuple[int, int]]:
-    """Return the IDs in the table once they have stopped changing."""
+    """Return the row IDs in `tiphys.ledger` once they have stopped changing."""
     seen: set[tuple[int, int]] = set()
     for _ in range(20):
         now = ledger_table.ids(connection, run)
@@ -241,7 +241,7 @@ def test_table_is_cleared_kept_and_dropped(connection: Any) -> None:
 def test_clear_all_drops_an_empty_table_and_tolerates_a_missing_one(
     connection: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The table is empty if a drill is killed before its first write, and missing if another drill drops it."""
+    """`tiphys.ledger` is empty if a drill is killed before its first write, and missing if another drill drops it."""
     ledger_table.prepare(connection, "killed")
     assert ledger_table.runs(connection) == [] and ledger_table.clear_all(connection, []) == []
     assert not ledger_table.exists(connection)

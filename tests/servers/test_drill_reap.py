@@ -43,7 +43,7 @@ def test_failed_undo_keeps_its_lock_and_other_clusters_are_reaped(kube: Kube) ->
 
 
 def frozen_pod(kube: Kube, name: str) -> dict[str, Any]:
-    """Create a pod without a kubelet, so that exec fails. Return the state that the `freeze` fault would save."""
+    """Create a pod that no kubelet runs, so that exec fails. Return the state that the `freeze` fault would save."""
     containers = [{"name": "mysql", "image": "localhost/host:1"}]
     manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {"containers": containers}}
     uid = kube.create("pods", manifest)["metadata"]["uid"]
@@ -84,7 +84,7 @@ def test_corrupt_lock_does_not_block_reaping(kube: Kube, corrupt: str) -> None:
 
 
 def test_drill_of_a_deleted_cluster_is_undone_from_the_journal(kube: Kube) -> None:
-    """Either the reap step or the exit handler can undo the drill, but reap skips drills that are still running."""
+    """Both `reap` and the exit handler can undo a drill, but `reap` skips drills that are still running."""
     make_book(kube)
     for run, workflow in (("drill-1", "Running"), ("drill-2", "Succeeded")):
         node = f"node-of-{run}"

@@ -130,7 +130,7 @@ def test_slow_reap_keeps_the_lock_of_the_next_drill(kube: Kube, monkeypatch: pyt
     drilled(kube, "a")
 
     def another(cluster: str) -> None:
-        """Release the lock as another process would, and start the next drill."""
+        """Simulate another process that releases the cluster lock, and a new drill that then acquires it."""
         cluster_lock.release(kube, "a", "drill-of-a")
         cluster_lock.acquire(kube, "a", cluster_lock.ClusterLock("the-next", "crash", cluster_lock.now()))
 
