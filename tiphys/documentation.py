@@ -33,7 +33,7 @@ fields. `tiphys logs NAME` shows them in readable form. Alert on `"level": "erro
 
 
 def runbooks_page(manifests: Iterable[dict[str, Any]]) -> str:
-    """Return the page in Markdown, with the templates sorted by name, then the schedules and the log events."""
+    """Return the runbook reference in Markdown. It lists the templates by name, then the schedules and log events."""
     by_name = sorted(manifests, key=lambda manifest: str(manifest["metadata"]["name"]))
     parts = [_HEAD]
     parts += [_template(manifest) for manifest in by_name if manifest["kind"] == "WorkflowTemplate"]

@@ -338,7 +338,7 @@ def test_pending_drill_is_terminated_and_running_drill_is_stopped(kube: Kube) ->
 
 
 def test_running_drill_has_no_owner_reference(kube: Kube) -> None:
-    """With an owner reference, deleting the game day would delete the drill while its fault is active."""
+    """If the game day owned a running drill, deleting the game day would delete the drill with its fault active."""
     day_state = state.State("gd", "tiphys", "demo", state.now(), plan.read("switchover"))
     created = drill_runs.start(kube, drill_runs.manifest(day_state, "uid", 1, day_state.entries[0]))
     for phase, owners in (("Running", None), ("Failed", ["gd"])):

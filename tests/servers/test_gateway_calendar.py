@@ -174,7 +174,7 @@ def test_catchup_reads_a_config_map_written_by_argo_events(platform: Settings) -
     create(home, {"sensors": [by_the_second()]})
     with gateway(platform):
         # `maxDuration` limits the catch-up to the last 10 of the 30 missed days.
-        # Expect only nine events, because the oldest is exactly at the limit and may be skipped.
+        # Expect only 9 of the 10 daily events, because the oldest is exactly `maxDuration` old and may be skipped.
         wait_until(lambda: len(times(home)) >= 9)
         wait_until(lambda: json.loads(saved_state(home, "m")["calendar.often"])["eventTime"] != long_ago)
         assert gaps(times(home)) == {timedelta(days=1)}

@@ -67,7 +67,7 @@ def test_rate_limit_queues_events_and_rejected_event_becomes_a_dead_letter(own_a
         assert (read(letter).template, read(letter).workflow) == ("test-named", "test-named-k")
         assert read(letter).parameters == BODY and read(letter).origin == "webhook"
         assert (read(letter).arguments or {})["fault"] == "crash"
-        # Once the failed event has left the gateway's store, the same request is accepted and fails again.
+        # After the gateway has discarded the failed event, a repeated request is not a duplicate, and it fails again.
         eventually(lambda: "Not A Name" not in accepted(home))
         again = call(port, "/test-named", BODY, key="k")
         assert (again.status, again.json["duplicate"]) == (200, False)

@@ -201,7 +201,7 @@ def test_pods_of_one_budget_take_turns_and_do_not_delay_other_pods(kube: Kube) -
 
 
 def test_replacement_pod_with_the_same_name_is_ignored(kube: Kube) -> None:
-    """The node is not cordoned, so the replacement pod runs there too. The drain must not evict it or wait for it."""
+    """A replacement pod starts on the same uncordoned node. The drain must neither evict nor wait for that pod."""
     kube.create("statefulsets", stateful("back", 1, "node-1"))
     (item,) = ready(kube, "back", 1)
     evictions = drain(kube, "node-1", decide([item], POLICY), 30.0)

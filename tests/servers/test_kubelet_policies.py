@@ -157,7 +157,7 @@ async def test_isolation_survives_kubelet_restarts_and_connections_resume(platfo
                 with pytest.raises(TimeoutError):
                     far.connect(address, 0.5)
                 heard = far.heard(0.5, old)
-                # While the kubelet is down, new outgoing connections are not blocked, so check only the existing ones.
+                # While the kubelet is down, it cannot block new outgoing connections, so check only established ones.
                 if not watched:
                     heard = {sock: what for sock, what in heard.items() if sock in (old, far.from_pod[0])}
                 assert heard == {}, "no data or reset may pass in either direction"

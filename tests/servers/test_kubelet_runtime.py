@@ -126,7 +126,7 @@ async def test_reused_pid_is_not_adopted_or_signalled(tmp_path: Path) -> None:
     try:
         assert ContainerProcess.adopt(tmp_path / "main", identity, 0.0) is None
         assert not is_running(unrelated.pid, parse_stat(line).started)
-        # A process is also not adopted if the shim file contains the ID of a different container.
+        # The runtime must not adopt a process whose shim file contains the ID of a different container.
         shim.write_text(f"other\n{line}\n")
         assert ContainerProcess.adopt(tmp_path / "main", identity, 0.0) is None
         shim.write_text(f"{identity}\n{line}\n")

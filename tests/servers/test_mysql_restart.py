@@ -78,7 +78,7 @@ class Kubelet(threading.Thread):
                     leader = self.primary_address()
                     self.start_server(name, self.create_pod)
                     time.sleep(REGISTER_SECONDS)
-                    # Like the operator, add the member to the metadata only if the primary is still the same.
+                    # Like the operator, register the member only if the primary did not change during the join.
                     if self.primary_address() == leader:
                         self.query_one(leader, REGISTER, server.address, own, name)
                 elif process.poll() is not None:
@@ -99,7 +99,7 @@ class Kubelet(threading.Thread):
             server = self.servers[name]
             server.start()
             server.wait()
-            # Report the container as running first, because that happens long before the server joins.
+            # Report the container as running before the server joins the group, as a real kubelet would.
             report_running(name)
             server.join()
 
@@ -264,7 +264,7 @@ def test_budget_that_blocks_the_eviction_is_named(kubelet: Kubelet, monkeypatch:
 def test_no_eviction_if_a_member_left_while_a_budget_blocked_it(
     kubelet: Kubelet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A disruption budget cannot prevent this eviction, because a pod becomes Ready before its member rejoins."""
+    """A disruption budget does not protect the quorum here, because a pod becomes Ready before its member rejoins."""
     before, kube = started(kubelet), kubelet.kube
     monkeypatch.setattr(core, "STABLE_TIMEOUT", 2.0)
     selector = {"matchLabels": {"mysql.oracle.com/cluster": "demo"}}

@@ -140,7 +140,7 @@ def test_other_runbooks_are_refused_in_multi_primary_mode(kube: Kube) -> None:
             namespace="tiphys", cluster="demo", servers=None, routers=2, delete_claims=False, allow_outage=False,
             dry_run=False, timeout_seconds=30,
         )  # fmt: skip
-    # The lock also refuses a drill, in case its safety checks passed before the switch to multi-primary mode.
+    # A drill cannot take the cluster lock, even if it passed its safety checks before the switch to multi-primary mode.
     with pytest.raises(Refused, match="is in multi-primary mode"):
         cluster_lock.acquire(kube, "demo", cluster_lock.ClusterLock("drill-1", "kill", cluster_lock.now()))
     assert DrillFacts.__dataclass_fields__["lock"], "drills' guards read the same annotation"

@@ -33,7 +33,7 @@ def cluster(kube: Kube, name: str, version: str) -> None:
 
 
 def test_journal_entry_without_a_lock_rolls_nothing_back(kube: Kube) -> None:
-    cluster(kube, "a", "9.7.4")  # A later run requested version 9.7.4. The killed run did not.
+    cluster(kube, "a", "9.7.4")  # Version 9.7.4 was set by a later upgrade, not by the run that was killed.
     journal.add(kube, "a", upgrade_lock("killed-early"))
     assert run() == 1 and noted(kube) == []
     assert kube.cluster("a")["spec"]["version"] == "9.7.4"

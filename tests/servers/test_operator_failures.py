@@ -141,7 +141,7 @@ def test_unfinished_dump_is_deleted_if_the_mysqlbackup_is_deleted(bucket):
 
 
 def test_backup_succeeds_on_the_operators_second_attempt(bucket):
-    """MySQL Shell refuses a folder that is not empty, so the files of the first attempt must be deleted."""
+    """MySQL Shell dumps only into an empty folder, so the files of the failed first attempt must be deleted."""
     cluster = Cluster(bucket, (RUNNING, HALF), (FAILED, {}), (FAILED, {}), (AGAIN, {}), (COMPLETED, FILES))
     assert run(cluster).rows == 9100
     assert ("patch", "jobs") not in cluster.calls and not cluster.objects

@@ -28,7 +28,7 @@ def s3(faulty: tuple[S3Server, Proxy]) -> S3Server:
     with closing(bucket_of(faulty[0].environment())) as bucket:
         for path in REFERENCE_DUMP.iterdir():
             bucket.put(f"dumps/shop/{path.name}", path.read_bytes())
-        # Add a damaged manifest. It must not affect the load, because MySQL Shell would ignore this file.
+        # A damaged `tiphys.json` must not affect the load, because MySQL Shell would ignore that file.
         bucket.put("dumps/shop/tiphys.json", b"{}")
     return faulty[0]
 

@@ -73,7 +73,7 @@ def test_mysql_shell_dump_gets_a_correct_manifest(bucket: Bucket) -> None:
 def test_chunk_larger_than_one_mib_has_several_index_entries(bucket: Bucket) -> None:
     rows, name = b"x" * 99 + b"\n", "shop@vacant@@0.tsv.zst"
     data = rows * 24_533
-    # MySQL Shell writes an offset after the row that completes each MiB, and one at the end.
+    # MySQL Shell's index has the end offset of each row that completes a MiB, followed by the total length.
     index = b"".join(end.to_bytes(8, "big") for end in (1_048_600, 2_097_200, 2_453_300))
     bucket.put(backup_prefix(NAME) + name, zstandard.ZstdCompressor().compress(data))
     bucket.put(f"{backup_prefix(NAME)}{name}.idx", index)

@@ -165,7 +165,7 @@ def test_donor_refuses_the_right_password_from_another_address(stored, tmp_path,
         donor.allowed = [ip_network("192.0.2.1")]
         with pytest.raises(StepError, match="may not clone this backup"):
             clone_from(donor, tmp_path / "data")
-        # The refused address is 127.0.0.1, because the server connects from there although it listens on SOURCE.
+        # The server listens on `SOURCE` but connects from 127.0.0.1, so 127.0.0.1 is the address that is refused.
         assert (donor.stage, donor.refused) == ("", {"127.0.0.1"})
         assert "clone-client-refused" in capsys.readouterr().err
         donor.allowed = [ip_network("127.0.0.1")]

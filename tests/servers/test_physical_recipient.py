@@ -137,7 +137,7 @@ def test_server_with_its_own_keyring_clones_an_encrypted_table_from_serve_backup
         step = subprocess.Popen(command, env=environment | {"TIPHYS_DONOR_PASSWORD": "for-one-clone"}, stderr=output)
         try:
             eventually(lambda: "clone-offered" in log.read_text(), "the donor")
-            (folder / "keys.backup").mkdir()  # A directory with this name makes keyring writes fail.
+            (folder / "keys.backup").mkdir()  # Make keyring writes fail by blocking the keyring's backup file.
             with pytest.raises(StepError, match="1815"):
                 clone()
             errors = []
@@ -145,7 +145,7 @@ def test_server_with_its_own_keyring_clones_an_encrypted_table_from_serve_backup
                 assert not recipient.watch_clone(connection, f"{DONOR}:3307", errors.append)
             assert errors[0].endswith("(error 1815)")
             (folder / "keys.backup").rmdir()
-            # A clone writes a new master key even to a `read_only` keyring, so a restore must not use the source's.
+            # Cloning adds a master key even to a `read_only` keyring, so a restore must not use the source's keyring.
             settings = {"path": str(folder / "keys"), "read_only": True}
             (folder / "plugins" / "component_keyring_file.cnf").write_text(json.dumps(settings))
             sql(COPY, "ALTER INSTANCE RELOAD KEYRING")

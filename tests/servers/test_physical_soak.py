@@ -284,7 +284,7 @@ def test_exit_handler_and_second_backup_do_not_end_a_running_backup(original, bu
 
 @pytest.fixture
 def releases(tmp_path):
-    """Folders with the steps of the two commits that were released as 0.1.0."""
+    """Checkouts of the `steps` package at the two commits that were released as 0.1.0."""
     folders = [tmp_path / commit for commit in ("777ac35", "533b8b3")]
     for folder in folders:
         command = ["git", "archive", folder.name, "steps"]

@@ -278,7 +278,7 @@ async def test_rejected_manifest_raises_up_error(
     broken.mkdir()
     (broken / "gadget.yaml").write_text("apiVersion: v1\nkind: Gadget\nmetadata: {name: one}\n")
     monkeypatch.setattr(startup, "base_folder", lambda: broken)
-    # No platform components run here. Stub out the wait for them, or its failure would hide the manifest error.
+    # This test starts no platform components, so waiting for them would fail and hide the manifest error.
     monkeypatch.setattr(startup, "wait_for_parts", lambda *_: asyncio.sleep(60))
     with pytest.raises(UpError, match="Gadget/one: .* does not support kind Gadget"):
         await startup.bring_up(settings, lambda *_: None)

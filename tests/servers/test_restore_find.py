@@ -65,7 +65,7 @@ def found(bucket, monkeypatch):
     [
         ("9.7.4", "9.7.4"),
         ("8.4.6-0ubuntu0.24.04.1", "8.4.6"),
-        # The operator does not support the versions below. Its newer default version can load their dumps.
+        # The operator does not support the following versions, so their dumps are loaded into its default version.
         ("8.0.26", ""),
         ("5.7.44-log", ""),
         ("", ""),

@@ -110,7 +110,7 @@ def run(command, **values):
 
 
 def deploy(kube, like="backup", clone="auto", **values):
-    """Run find-backup and the step that creates the copy, and return the new cluster.
+    """Run the steps that find a backup and create a copy of its source cluster. Return the new cluster.
 
     Also check that deploy-cluster would leave that cluster unchanged.
     """

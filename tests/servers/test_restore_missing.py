@@ -171,7 +171,7 @@ def test_tables_created_with_lenient_settings_are_restored(connection: Any, buck
 
 
 def test_warnings_from_generated_columns_do_not_fail_the_load(connection: Any, bucket: Bucket) -> None:
-    """Old rows contain non-numeric text. A virtual column and an index on it were added later."""
+    """An indexed virtual column casts text to a number, which causes warnings for rows that predate the column."""
     statements = (
         "CREATE SCHEMA shop",
         "USE shop",

@@ -244,7 +244,7 @@ def test_secondaries_stay_in_group_if_source_had_lenient_settings(bank, tmp_path
     with mysql_group(tmp_path, [test_address(96, 64), test_address(96, 65)]) as (primary, secondary):
         others = (secondary.address,)
         for server in (primary, secondary):
-            # The secondary's applier keeps the old value, ON, until it is restarted.
+            # The secondary's applier keeps using `innodb_strict_mode=ON` until Group Replication is restarted.
             sql(server, "SET GLOBAL innodb_strict_mode = OFF")
         with pytest.raises(StepError, match=r"innodb_strict_mode=OFF.*rolling-restart"):
             recover(bank, primary, others=others)

@@ -115,7 +115,7 @@ class Clients:
     def check(self, members: list[Server], done: RestoreOutputs) -> tuple[int, int]:
         """Check each member's rows against the acknowledged writes.
 
-        Return the number of writes in the old table and the number in the new table.
+        Return how many writes went to the replaced table, and how many went to the restored table.
         """
         ledger = sorted(self.ledger)
         assert len({number for number, _ in ledger}) == len(ledger) and ledger[0][0] > ROWS

@@ -85,7 +85,7 @@ def test_server_persists_objects_checks_signatures_and_exits_with_its_parent(set
         assert b"versitygw" in command_lines and credentials.secret_key.encode() not in command_lines
         process.send_signal(signal.SIGKILL)
         process.wait(60)
-        # versitygw must exit too, because the next instance needs its address.
+        # versitygw must exit when its parent is killed, so that the next S3 server can bind the same address.
         eventually(lambda: not of_platform(settings.home))
         assert State.load(settings.home).phase == "stopped"
     with running("tiphys.local.s3", settings) as process:

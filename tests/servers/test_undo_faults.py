@@ -130,7 +130,7 @@ def test_retried_pod_that_cannot_read_its_progress_ends_as_incomplete(source, ru
     outputs = stopped.value.outputs
     assert restored(source.primary) and outputs.verdict == "incomplete"
     assert "nothing was changed" not in outputs.summary and ">unknown<" in outputs.html.read_text()
-    # The previous attempt released the lock, so the next pod cannot detect that it is a retry.
+    # The next pod cannot detect that it is a retry, because the previous attempt released the cluster lock.
     with pytest.raises(Refused, match="this attempt changed nothing"):
         run_pod(gtids)
 

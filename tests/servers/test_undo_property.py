@@ -128,7 +128,7 @@ def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy,
             listed = sum(each.conflicts for each in result.tables if each.name == name)
             assert left <= changed and all(final.get(rid) == kept.get(rid) for rid in left), subject.table.create
             assert bool(listed) == bool(changed & rids) == any(table == name for table, _ in result.listed)
-            # One reported conflict can block the undo of two rows: the conflicting row, and the row whose key it took.
+            # One conflict can block the undo of two rows: the conflicting row, and a row that needs its key back.
             if subject.has_own_key:
                 assert listed <= len(left) <= 2 * listed, subject.table.create
             else:

@@ -69,7 +69,7 @@ def test_dry_run_changes_nothing_and_the_undo_can_be_repeated_and_undone(source,
     before = state(source)
     gtids = commit(source, "DELETE FROM t WHERE id < 3")
     source.catch_up()
-    # After the purge, the DELETE is only in the archive, and the later transactions are only on the server.
+    # Purge the binlogs, so that the DELETE is only in the archive and later transactions are only on the server.
     purge(source.primary)
     gtids |= commit(source, "UPDATE t SET v = '<b>secret' WHERE id = 3", "INSERT INTO t VALUES (9, 9, 'nine')")
     after = state(source)

@@ -58,7 +58,7 @@ STATEMENTS = (
     "CREATE TABLE sale (id INT PRIMARY KEY, at TIMESTAMP, day DATE AS (DATE(at)) STORED)",
     "INSERT INTO sale (id, at) VALUES (1, '2026-03-02 00:30:00')",
     "ANALYZE TABLE sale UPDATE HISTOGRAM ON day WITH 9 BUCKETS",
-    "ANALYZE TABLE orders",  # Chunk boundaries depend on the server's row estimates.
+    "ANALYZE TABLE orders",  # Update the row estimates, which determine the backup's chunk boundaries.
 )
 
 THREE = f"`{SCHEMA}`.orders a, `{SCHEMA}`.orders b, `{SCHEMA}`.orders c"
@@ -170,7 +170,7 @@ def test_intact_backup_matches_the_server(world: BackedUpServer) -> None:
 def test_corrupt_file_is_reported(world: BackedUpServer, change: Any) -> None:
     name = chunk(world)
     content = world.bucket.get(world.folder + name)
-    at = len(content) // 2  # Use a relative offset, because the chunk size depends on the speed of the machine.
+    at = len(content) // 2  # Damage the middle byte, because the chunk's size varies with the machine's speed.
     change(name, content[:at] + bytes([content[at] ^ 4]) + content[at + 1 :])
     assert list(world.objects()) == [name]
     assert "is damaged: its SHA-256 is" in world.objects()[name]

@@ -74,7 +74,7 @@ def test_stopped_archiver_replay_error_damage_and_gap_are_reported(shop, scratch
 
 
 def test_replay_that_omits_an_account_is_reported_as_incomplete(shop, scratch):
-    # `mysqlmetrics` is an operator account, so the replay omits the whole CREATE USER statement.
+    # The replay skips this whole CREATE USER statement, because it includes the operator's account `mysqlmetrics`.
     shop.commit("CREATE USER mysqlmetrics, clerk")
     shop.catch_up()
     found = check(shop, scratch)
@@ -87,7 +87,7 @@ def test_stored_column_replayed_in_another_time_zone_is_a_difference(shop, scrat
     shop.commit(
         "CREATE TABLE shop.sales (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
         "SET time_zone = '+12:45'",
-        # The NULL row must come first. Otherwise, the applier computes the same `day` as the source.
+        # Insert the NULL row first, because only then does the applier compute a different `day` than the source.
         "INSERT INTO shop.sales (id, at) VALUES (0, NULL), (1, '2026-03-02 00:30:00')",
     )
     shop.catch_up()

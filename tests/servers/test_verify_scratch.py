@@ -167,7 +167,7 @@ def test_reap_removes_only_clusters_of_deleted_or_finished_workflows(kube: Kube)
     for run, phase in (("verify-1", "Running"), ("verify-2", "Failed"), ("verify-3", "")):
         workflow(kube, run, phase)
         create_or_resume(kube, order(workflow=run), run)
-    create_or_resume(kube, order(workflow="verify-4"), "verify-4")  # The workflow `verify-4` does not exist.
+    create_or_resume(kube, order(workflow="verify-4"), "verify-4")  # This cluster's Workflow does not exist.
     clusters = kube.all("innodbclusters")
     phases = {"verify-1": "Running", "verify-2": "Failed", "verify-3": ""}
     gone = {scratch_name("demo", "verify-2"), scratch_name("demo", "verify-4")}

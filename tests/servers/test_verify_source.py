@@ -225,7 +225,7 @@ def test_ddl_is_not_blocked_and_its_tables_are_compared_in_later_snapshot(shop, 
         # Swapping two tables changes their contents without causing an error in the running comparison.
         "RENAME TABLE shop.`a-ü` TO shop.swap, shop.`b-ü` TO shop.`a-ü`, shop.swap TO shop.`b-ü`",
         "ALTER TABLE shop.orders FORCE",
-        "DROP SCHEMA aaa",  # The comparison has just read the schema `aaa`.
+        "DROP SCHEMA aaa",  # Drop a schema that the running comparison has just read.
     ]
 
     def run_ddl():

@@ -21,7 +21,7 @@ def test_leaves_a_process():
 
 def test_rerun_is_counted_once_and_leftover_process_fails_the_run(tmp_path: Path) -> None:
     shutil.copy(Path(__file__).parents[1] / "conftest.py", tmp_path)
-    shutil.copy(waiting.__file__, tmp_path)  # conftest.py imports this module.
+    shutil.copy(waiting.__file__, tmp_path)  # Copy the `waiting` module too, because conftest.py imports it.
     (tmp_path / "test_it.py").write_text(TESTS)
     command = [sys.executable, "-m", "pytest", "-n1", "--reruns=1", f"--basetemp={tmp_path / 'tmp'}"]
     environment = {**os.environ, "TIPHYS_RERUNS": str(tmp_path / "reruns")}

@@ -38,7 +38,7 @@ EXPECTED = {
     "scale-up": ["demo-3 deleted"],
     "verify-scratch-cluster": ["verify-demo-603559-0 deleted"],
 }
-"""The expected failures, by recording. Recordings that are not listed have no failures."""
+"""The server failures to expect from each recording of pod changes. All other recordings must produce none."""
 
 
 def at(seconds):
@@ -64,7 +64,7 @@ def changed(pod, fields, time="2026-12-18T00:00:00Z", exit_code=137):
 
 
 def replay(name):
-    """Replay a recording. Yield each failure that the Sensor accepts, and whether the cluster was locked then."""
+    """Replay recorded pod changes. Yield each failure that the Sensor accepts, and whether the cluster was locked."""
     pods, lock = {}, None
     if deleted := ALREADY_DELETED.get(name):
         pods[deleted] = changed(server_pod(deleted, at(-600)), {"deletionTimestamp": True}, at(0))
@@ -91,7 +91,7 @@ def replay(name):
 def test_each_recorded_failure_passes_the_filter_once(name):
     failures = list(replay(name))
     assert [f"{failure.pod} {failure.change}" for failure, _ in failures] == EXPECTED.get(name, [])
-    # Skip the scaling and verification recordings, because the step recognizes those cases without a cluster lock.
+    # Pod deletions caused by scaling or backup verification are recognized as planned even without a cluster lock.
     if not name.startswith(("scale", "verify")):
         assert all(is_locked for _, is_locked in failures), "the drill or runbook held the lock"
 
@@ -144,7 +144,7 @@ def test_local_gateway_names_the_fields_of_a_watch_that_it_does_not_support():
 
 
 def test_local_gateway_creates_the_same_runs_as_argo_events():
-    """Replay a recorded container exit, pod deletion and forced deletion, and compare with Argo Events 1.9.11."""
+    """Compare with the runs that Argo Events 1.9.11 created for a container exit and normal and forced deletions."""
     lines = [json.loads(line) for line in (RECORDINGS.parent / "argo-events-watch.jsonl").read_text().splitlines()]
     pods, runs = {}, []
     for line in (line for line in lines if "pod" in line):

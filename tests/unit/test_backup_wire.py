@@ -157,7 +157,7 @@ def test_buffer_has_room_for_fields_that_grow_most_when_encoded(value: Value, ki
     before = 16 * 1024
     while not lines.ended:
         # Use small reads until the output buffer is almost full, then one read of the maximum size.
-        # Such a large read can occur on a connection without TLS.
+        # A read of the maximum size can occur on a connection without TLS.
         count = min(len(lines.room), len(stream) - offset, before)
         lines.room[:count] = stream[offset : offset + count]
         offset += count

@@ -254,7 +254,7 @@ def test_rollout_stays_within_max_surge_and_max_unavailable() -> None:
     for _ in range(20):
         changes = next_scales(replicas, surge, missing, new, [old])
         if not changes:
-            # The rollout is waiting, so make the new pods ready.
+            # The rollout is waiting for the new pods, so mark them as available.
             if new.available == new.replicas:
                 break
             new = Scale("new", new.replicas, new.replicas)

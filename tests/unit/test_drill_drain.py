@@ -203,7 +203,7 @@ def pod_sample(name: str, at: float) -> PodSample:
 
 
 def test_drain_of_a_secondary_shows_no_election() -> None:
-    """The primary differs from the drained member from the start, so the timeline must not show an election."""
+    """The drained member was never the primary, so the timeline must not show an election."""
     m = measurement()
     secondary = replace(m.target, server="uuid-c", pod="demo-2", primary="uuid-a")
     snapshots = [snapshot for snapshot in m.evidence().snapshots if snapshot.at < EXPELLED_AT]

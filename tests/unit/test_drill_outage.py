@@ -113,7 +113,7 @@ def samples(kept: str, successor: str) -> list[MemberSample]:
 
 
 def writes(successor: str) -> list[Attempt]:
-    """Return one write per 100 ms. The last one before the fault is acknowledged just after the injection."""
+    """Return one write per 100 ms. One write is in flight when the fault is injected, and is still acknowledged."""
     result = []
     for sequence in range(250):
         start = 1.0 + sequence * 0.1

@@ -20,7 +20,7 @@ NOW = datetime(2026, 3, 1, 12, tzinfo=UTC)
         ({90: "db=critical", 30: "db-2=critical db=warning"}, ("ONLINE", 3), ("warning", 30)),
         ({90: "db=critical", 30: ""}, ("ONLINE", 3), ("critical", 90)),
         ({200: "db=ok"}, ("ONLINE", 3), ("unknown", 200)),
-        # The check predates this cluster, so it was for an earlier one with the same name.
+        # A health check that predates the cluster is ignored, because it was for a deleted cluster of the same name.
         ({2000: "db=ok"}, ("ONLINE", 3), ("unknown", None)),
         ({}, ("ONLINE", 3), ("unknown", None)),
         ({30: "db=ok"}, ("NO_QUORUM", 1), ("critical", 0)),

@@ -94,7 +94,7 @@ def test_timeout_follows_the_longest_grace_period_of_evicted_pods() -> None:
 
 
 def test_only_innodbcluster_servers_are_assigned_to_a_cluster() -> None:
-    """The label `component=mysqld` is not enough, because other software also uses it."""
+    """The label `component=mysqld` alone does not identify an InnoDBCluster's pod, because other software uses it."""
     name = {"mysql.oracle.com/cluster": "demo"}
     pods = [
         new_pod("a", labels={"component": "mysqld"}),

@@ -33,7 +33,7 @@ def test_old_import_path_resolves_to_the_new_one(old, new):
         ]
     )
     for attribute in public:
-        # Skip names that the module at the old path defines itself, because that path may have been reused.
+        # A new module may have taken over the old import path, so skip the names that the module defines itself.
         if attribute not in vars(module):
             with pytest.warns(DeprecationWarning, match="has moved to"):
                 assert getattr(module, attribute) is getattr(target, new_name or attribute)

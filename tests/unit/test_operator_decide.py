@@ -271,7 +271,7 @@ def test_router_is_lost_only_if_it_has_not_checked_in_since_a_reboot() -> None:
     number, rebooted = router_id("r1"), born + 100
     late = rebooted + LOST_SECONDS + 1
     assert lost_routers([pod], {number: rebooted - 5}, rebooted, late) == ["r1"]
-    # The Router is still within its grace period.
+    # Just after the reboot, the Router is not reported as lost, because it still has time to reconnect.
     assert lost_routers([pod], {number: rebooted - 5}, rebooted, rebooted + 1) == []
     assert lost_routers([pod], {number: rebooted + 5}, rebooted, late) == []  # The Router reconnected after the reboot.
     # The Router has not checked in recently, but it was created after the reboot.

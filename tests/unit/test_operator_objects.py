@@ -150,7 +150,7 @@ def test_server_identity_overrides_the_cluster_settings(tmp_path: Path) -> None:
     own = text.partition(f"!includedir {tmp_path / 'conf.d'}")[2]
     for line in ("server_id=1001", "bind_address=127.71.2.3", "report_host=127.71.2.3", f"pid_file={run / 'p'}"):
         assert line in own
-    # The default buffer pool size must not follow `!includedir`, where it would override `spec.mycnf`.
+    # The default buffer pool size must come before `!includedir`, so that `spec.mycnf` can override it.
     assert "innodb_buffer_pool_size=128M" not in own
     assert "innodb_buffer_pool_size=128M" in text
 

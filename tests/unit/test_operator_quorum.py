@@ -175,7 +175,7 @@ def test_stuck_group_is_restarted_only_if_no_data_can_be_lost() -> None:
 
 
 def test_end_group_skips_unreachable_members(monkeypatch: pytest.MonkeyPatch) -> None:
-    """An unreachable member is listed with the address of a pod that no longer exists."""
+    """The group still lists an unreachable member, but the member's address may belong to a deleted pod."""
     calls: list[str] = []
     monkeypatch.setattr(group, "leave", lambda address, *_: calls.append(address))
     view = peers(1, m0="UNREACHABLE", m1="ONLINE", m2="RECOVERING")

@@ -25,7 +25,7 @@ class Clock:
 
 
 def group_state(primary: int = 0, newcomer: str = "ONLINE") -> tuple[list[Member], Diagnosis]:
-    """Return three members, two of which are in the metadata, and their diagnosis."""
+    """Return three group members and the operator's diagnosis of the group. The cluster metadata lists only two."""
     group = peers(primary, m0="ONLINE", m1="ONLINE", m2=newcomer)
     members = [member(n, inside(n, group, metadata=TWO)) for n in range(3)]
     return members, diagnose(members, True, False)

@@ -50,7 +50,7 @@ def has_member(cls, name):
 
 
 def accepted_arguments(function, arguments, keywords):
-    """Call a function, but abort on entry. Return the arguments that it or its compatibility adapter received."""
+    """Call a function without running its body. Return the arguments that it or its compatibility adapter received."""
     target = inspect.unwrap(function).__code__
     received = {}
 

@@ -109,7 +109,7 @@ def test_check_reports_changed_missing_and_stale_files(tmp_path: Path, monkeypat
     tool = CliRunner()
     first = tool.invoke(render, ["--out", str(tmp_path)])
     assert first.exit_code == 0, first.output
-    # The two renderings show that the output is deterministic. Cache the second one for the remaining calls.
+    # Two renderings are enough to prove that the output is deterministic, so cache the second one to save time.
     monkeypatch.setattr(Rendering, "of_project", functools.cache(Rendering.of_project))
     assert "mine.yaml" in yaml.safe_load((base / "kustomization.yaml").read_text())["resources"]
     assert tool.invoke(render, ["--check", "--out", str(tmp_path)]).exit_code == 0

@@ -100,7 +100,7 @@ def test_too_many_parts_error_suggests_analyze_table(bucket: Bucket, monkeypatch
 
 
 def test_encrypted_last_chunk_has_the_right_name_without_a_known_row_count(bucket: Bucket) -> None:
-    """The last chunk has a different file name pattern, and encryption authenticates each file's name."""
+    """A table's last chunk has `@@` in its file name, and encryption authenticates the name along with the data."""
     cipher = Cipher.new(Keyring(Key.parse("k" * 43 + "=", "")), "demo-1")
     writer = BackupWriter(bucket, "b/", lambda _: None, cipher)
     rows = [os.urandom(50_000).replace(b"\n", b"x") + b"\n" for _ in range(40)]

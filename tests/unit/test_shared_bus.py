@@ -127,7 +127,7 @@ def test_watch_can_only_read_the_pods_of_its_team(moved: list[Object]) -> None:
 @pytest.mark.parametrize("ingress", ["ingress-nginx", "ingress-alb"])
 def test_every_reference_in_the_shared_namespace_names_the_team(ingress: str) -> None:
     objects = shared(move_to_shared_bus(load("shop", (*OVERLAYS[:-1], ingress)), "shop", "bus"))
-    # Skip Sensors, which have their own tests. They contain "github" as a label value, which would match below.
+    # Skip Sensors, because their label value "github" would be mistaken for an object name. They are tested separately.
     specs = [item.get("spec") for item in objects if item["kind"] != "Sensor"]
     names = {text for text in strings(specs) if re.match(r"tiphys-|runbooks|github|calendar", text)}
     endings = {"runbooks", "runbooks-eventsource-svc", "github", "calendar", "webhook", "webhook-tls"}

@@ -35,7 +35,7 @@ def decode(stored: bytes | None, field: Field, *, partial: bool = False) -> Valu
     try:
         return list(json_edits(data)) if partial else _decode(data, field)
     except (struct.error, LookupError, ValueError):
-        # Some stored values are not valid, such as the empty default of a NOT NULL geometry column.
+        # Show invalid values in hexadecimal. One example is the empty default of a NOT NULL geometry column.
         return _hexadecimal(data)
 
 

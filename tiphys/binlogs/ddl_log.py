@@ -1,4 +1,4 @@
-"""Reads the DDL of a binlog history on demand, in either direction from a transaction."""
+"""Reads DDL statements from the binlog archive on demand, going forwards or backwards from a transaction."""
 
 from __future__ import annotations
 
@@ -36,11 +36,11 @@ class Ddl(NamedTuple):
 
 
 class Stretch(NamedTuple):
-    """The DDL statements in one piece (one archived binlog file).
+    """The DDL statements in one archived binlog file.
 
     Attributes:
-        known: All transactions up to the end of the piece, or None if its manifest is damaged.
-        problem: The reason why the piece may contain DDL that cannot be read.
+        known: The GTIDs of all transactions up to the end of the file, or None if the file's manifest is damaged.
+        problem: A message if statements may be missing because of damage or a gap in the archive, or else "".
     """
 
     known: GtidSet | None
@@ -70,7 +70,7 @@ class DdlLog:
             yield stretch._replace(statements=[ddl for ddl in stretch.statements if ddl.place > place])
 
     def _read(self, numbers: range) -> Iterator[Stretch]:
-        ahead = 1  # Start by prefetching one binlog piece, because the caller usually stops early.
+        ahead = 1  # Fetch only one archived binlog file at first, because the caller usually stops reading early.
         for index, number in enumerate(numbers):
             if number not in self._stretches:
                 block = numbers[index : index + ahead]
@@ -105,7 +105,7 @@ class DdlLog:
         with open_piece(self.extent.archive.bucket, piece, self._keyring_for(piece), item.content) as reader:
             for position, transaction in enumerate(reader.transactions()):
                 # Check only a transaction's first events, because DDL comes directly after the GTID event or BEGIN.
-                # BEGIN precedes the DDL in the case of CREATE TABLE ... SELECT.
+                # CREATE TABLE ... SELECT is an example of DDL that is logged after a BEGIN event.
                 for event in islice(plain_events(transaction.events, reader.checksum_bytes), 3):
                     if event.type == QUERY and not is_begin(event, reader.checksum_bytes):
                         query = read_query(event, reader.checksum_bytes)

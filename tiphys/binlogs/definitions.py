@@ -48,7 +48,7 @@ class _Known(NamedTuple):
 
 
 class Definitions:
-    """The table definitions of one binlog history."""
+    """Looks up the definition that a table had at any point in a cluster's archived binlogs."""
 
     def __init__(self, log: DdlLog, keyring: Callable[[], Keyring | None], live: LiveServer | None = None) -> None:
         self._log, self._keyring, self._live = log, keyring, live
@@ -64,7 +64,8 @@ class Definitions:
                 if known := find(name, place):
                     if layout := named_layout(logged, *known):
                         return layout
-                    # The column types differ, so an ALTER TABLE was not logged. Do not look for another definition.
+                    # The definition has different column types than the event, so an ALTER TABLE was not logged.
+                    # Report the mismatch instead of looking for the table's definition elsewhere.
                     problems.append(f"the definition from {known.source} does not match the logged column types")
                     break
             except (_Unknown, StepError, ToolError) as error:
@@ -116,8 +117,8 @@ class Definitions:
     def _steps_back(self, place: Place) -> Iterator[tuple[GtidSet | None, Ddl | None, str]]:
         """Walk backwards through the archive, and yield a tuple for each binlog file and each DDL statement.
 
-        Each tuple is (GTIDs, DDL statement or None, error message). If a backup contains those GTIDs, the caller can
-        stop and take the table definition from that backup.
+        Each tuple is (GTID set, DDL statement or None, error message). If a backup contains a tuple's GTID set, the
+        caller can stop there and take the table definition from the backup.
         """
         for stretch in self._log.before(place):
             yield stretch.known, None, stretch.problem

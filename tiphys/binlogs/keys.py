@@ -41,7 +41,7 @@ class KeyFilter:
         self._keys = [{at: _test(text, layout.fields[at]) for at, text in _values(key, layout).items()} for key in keys]
 
     def matches(self, row: Row) -> bool:
-        """Return whether a row matches any key. Raise UnusableKey if a minimal row image lacks a column to compare."""
+        """Return whether a row matches any `--key` value. Raise UnusableKey if the row images lack a needed column."""
         before = row.before or {}
         after = before | (row.after or {})  # Fill in the unchanged columns, which a minimal after image omits.
         for key in self._keys:

@@ -89,7 +89,7 @@ def _change_values(change: Change) -> dict[str, str | None]:
 
 
 def change_lines(summary: Summary, shortlist: Shortlist | None = None) -> Iterator[str]:
-    """Yield a line for each change of a transaction. Changes that `shortlist` considers unusual are marked."""
+    """Yield a line for each change in a transaction. Changes that `shortlist` considers unusual are marked."""
     for change, rows in summary.changes.items():
         kind, name = change
         if kind in ROW_EVENTS.values():

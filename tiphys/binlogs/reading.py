@@ -112,16 +112,17 @@ class ArchiveReader:
                     expected = None if has_ddl else (history, piece.number, not is_last)
 
     def transaction(self, gtid: Gtid, rows: RowSearch, history: str | None = None) -> Summary:
-        """Read one transaction, which is found by a binary search of the manifests.
+        """Read one transaction from the archive, using a binary search of the binlog files' manifests to find it.
 
         Raises:
-            ToolError: No history contains the transaction, or several do and `history` does not select one.
+            ToolError: The transaction is not archived, or it is in several binlog histories and `history` is not set.
         """
         extent = self._extent_with(gtid, history)
         archive = extent.archive
         piece = archive.piece(extent.find(lambda piece: gtid in piece.known))
         if gtid not in piece.gtids:
-            # A damaged manifest just before this one can mislead `find`. Reading that manifest raises its error.
+            # `find` can return the wrong binlog file if the manifest of the preceding file is damaged.
+            # Read the manifest of the preceding binlog file, so that any damage to it raises an error.
             archive.piece(piece.number - 1)
             raise ToolError(f"the manifest that lists {gtid} is damaged. Run `tiphys binlogs status`.")
         with open_piece(archive.bucket, piece, self._keyring_for(piece)) as reader:
@@ -134,7 +135,7 @@ class ArchiveReader:
     def _extent_with(self, gtid: Gtid, history: str | None) -> Extent:
         extents = {extent.archive.history.id: extent for extent in self._extents}
         if history is not None and history not in extents:
-            raise ToolError(f"there is no history {history}. The histories are: {', '.join(extents)}.")
+            raise ToolError(f"there is no binlog history {history}. The histories are: {', '.join(extents)}.")
         extents = {history: extents[history]} if history else extents
         gaps = {name: gap for name, extent in extents.items() for gap in extent.last.gaps if gtid in gap.gtids}
         holders = [name for name, item in extents.items() if gtid in item.last.known - item.first.before]
@@ -142,7 +143,7 @@ class ArchiveReader:
         if len(holders) == 1:
             return extents[holders[0]]
         if holders:
-            raise ToolError(f"{gtid} is in the histories {' and '.join(holders)}. Select one with --history.")
+            raise ToolError(f"{gtid} is in the binlog histories {' and '.join(holders)}. Select one with --history.")
         if gaps:
             raise ToolError(f"{gtid} was never archived. The archive has a gap: {next(iter(gaps.values()))}.")
         if older := next((extent for extent in extents.values() if gtid in extent.first.before), None):
@@ -197,7 +198,7 @@ class ArchiveReader:
             return bool(piece.first_commit and piece.first_commit <= window.end and piece.newest >= window.begin)
 
         for extent in self._overlapping(window):
-            # Include the binlog piece before the time range, so that a damaged manifest at the boundary is reported.
+            # Include the last binlog file before the time range, so that a damaged manifest there is reported.
             first = max(extent.find(lambda piece: piece.newest >= window.begin) - 1, extent.first.number)
             last = min(extent.find(lambda piece: piece.newest > window.end), extent.last.number)
             numbers, quiet = range(first, last + 1), not sys.stderr.isatty()

@@ -24,7 +24,7 @@ _PASSWORD_COLUMN = re.compile(r"(.*_)?(passw(or)?d|pwd)(_?(hash|digest))?|authen
 
 @dataclass(frozen=True)
 class ShownRow:
-    """A row change with decoded values by column name. A minimal row image omits columns."""
+    """The decoded values of a changed row, by column name. Columns that the binlog did not record are absent."""
 
     change: Change
     layout: Layout
@@ -62,7 +62,7 @@ class RowSearch:
         self._layouts.clear()
 
     def wants(self, change: Change) -> bool:
-        """Return whether `add` needs the row events of a change."""
+        """Return whether the row events for this table and kind of change should be passed to `add`."""
         return change in self.wanted and (self.limit > 0 or change not in self.hits)
 
     def add(self, event: Event, table_map: Event, table: TableMap, checksum_bytes: int, count: int | None) -> None:

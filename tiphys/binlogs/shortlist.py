@@ -85,7 +85,7 @@ class Shortlist:
         self.names: dict[Name, bool] = {}
 
     def add(self, summary: Summary, only: Collection[Change] | None = None) -> None:
-        """Add a transaction. If `only` is given, consider only the changes that it lists."""
+        """Add a transaction as a candidate for display. If `only` is given, changes that are not in it are ignored."""
         changes = self._wanted_changes(summary)
         if only is not None:
             changes = {change: rows for change, rows in changes.items() if change in only}
@@ -141,7 +141,7 @@ class Shortlist:
         return _interleave([largest, unusual])
 
     def _keep(self, best: list[_Entry], entry: _Entry) -> None:
-        # Keep one transaction more than the limit, so that the size of the largest omitted one can be reported.
+        # Keep `limit + 1` transactions, so that the size of the largest omitted transaction can be reported.
         (heapq.heappushpop if len(best) > self._limit else heapq.heappush)(best, entry)
 
     def _wanted_changes(self, summary: Summary) -> dict[Change, int | None]:

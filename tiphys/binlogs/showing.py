@@ -22,7 +22,7 @@ _MAX_NAME_WIDTH = 24
 
 
 def show_document(summary: Summary, search: RowSearch) -> dict[str, Any]:
-    """Return a transaction and its selected rows as JSON-serializable values."""
+    """Return a transaction and the rows that `search` collected from it, as JSON-serializable values."""
     return {
         **transaction_values(summary),
         "tables": [
@@ -50,7 +50,7 @@ def show_document(summary: Summary, search: RowSearch) -> dict[str, Any]:
 
 
 def show_lines(summary: Summary, search: RowSearch) -> Iterator[str]:
-    """Yield a transaction and its selected rows as text."""
+    """Yield lines of text that describe a transaction and the rows that `search` collected from it."""
     yield from wrap(f"{iso(summary.committed)} {summary.gtid}", rest="  ")
     yield from change_lines(summary)
     yield from quoted_lines(summary.statement)

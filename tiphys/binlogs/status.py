@@ -16,9 +16,9 @@ from tiphys.binlogs.text import wrap
 from tiphys.runs.backups import age
 
 SILENT_SECONDS = 60.0
-"""Minimum age of an archiver's status at which the archiver is reported as stopped.
+"""An archiver is reported as stopped if it has not updated its status for this many seconds.
 
-If the archiver's configured maximum lag is longer, that applies instead.
+If the archiver's configured maximum lag is longer than this, the maximum lag is used as the threshold.
 """
 
 

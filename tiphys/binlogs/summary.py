@@ -50,7 +50,7 @@ class Summary:
 
 
 class RowConsumer(Protocol):
-    """Receives the row events of a transaction while it is summarized."""
+    """Receives the row events that `summarize` reads from a transaction."""
 
     def wants(self, change: Change) -> bool: ...
 
@@ -72,7 +72,7 @@ def summarize(
             _add_rows(summary, event, *tables[event.data[TABLE_ID]], checksum_bytes, consumer)
         elif code == QUERY:
             query = read_query(event, checksum_bytes, whole=False)
-            # Remember this character set, because the Rows_query events that follow BEGIN do not record one.
+            # Keep the Query event's character set for the following Rows_query events, which do not record their own.
             encoding = query.encoding
             _add_statement(summary, query.schema, query.readable)
         elif code == _ROWS_QUERY:
@@ -91,7 +91,7 @@ def _add_rows(
     change = Change(ROW_EVENTS[event.type], Name(table.schema, table.table))
     consumer = consumer if consumer and consumer.wants(change) else None
     if consumer and event.rest:
-        # Load the whole event, because it is read twice and its chunks can be consumed only once.
+        # A streamed event can be read only once, so load it into memory for both the summary and the consumer.
         event = Event(b"".join([event.data, *event.rest]))
     before, rows = summary.changes.get(change, 0), count_rows(event, table, checksum_bytes)
     summary.changes[change] = None if before is None or rows is None else before + rows

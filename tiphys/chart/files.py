@@ -59,7 +59,7 @@ def _on_shared_bus(objects: list[Object]) -> list[Object]:
     text = json.dumps(shared_bus.move_to_shared_bus(events, NAMESPACE, "events-namespace-placeholder"))
     text = text.replace("events-namespace-placeholder", "@EVENTS_NAMESPACE@")
     text = text.replace(shared_bus.shared_name(WEBHOOK, NAMESPACE), SECRETS[WEBHOOK])
-    # Use `@TEAM@` instead of `@NAMESPACE@` inside object names, where a long namespace name must be shortened.
+    # Inside object names, use the placeholder `@TEAM@`, which stands for the namespace name, shortened if necessary.
     text = text.replace(f"-{NAMESPACE}-", "-@TEAM@-")
     return list(json.loads(text))
 
@@ -80,7 +80,7 @@ def _metadata() -> Object:
 def _with_placeholders(node: Any, key: str = "") -> Any:
     """Return a copy with placeholders for the step image and the Secret names."""
     if isinstance(node, dict) and node.get("resources") == ["secrets"] and node.get("resourceNames") == [NOTIFY_SECRET]:
-        # A ServiceAccount and a Role have the same name as the notification Secret, so replace it only in RBAC rules.
+        # Replace the notification Secret's name only in RBAC rules, because a ServiceAccount and a Role share the name.
         # The notification step needs no placeholder, because it reads the Secret's name from tiphys-settings.
         return {**node, "resourceNames": ["@NOTIFY_SECRET@"]}
     if isinstance(node, dict):

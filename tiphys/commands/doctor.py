@@ -116,7 +116,7 @@ def _examine(
     options = selection.select(kube, found, requested, parts, s3).options
     options = replace(
         options,
-        # No check depends on the host, the address range or the repository, so example values are enough.
+        # Example values are enough for the webhook's host, IP range and GitHub repository, because no check uses them.
         host=options.host or pack.EXAMPLE_HOST,
         allow=options.allow or (pack.EXAMPLE_RANGE,),
         repository=options.repository or pack.EXAMPLE_REPOSITORY,

@@ -214,8 +214,8 @@ def _purge(home: Path) -> None:
             f"nothing was deleted: {home} is not a platform folder, because it contains {others}"
         )
     files = [path for path in home.iterdir() if path.name != FILE_SYSTEMS_OWN]
-    # Delete the marker file, which identifies this as a platform folder, after all other files.
-    # If this purge is interrupted, the next purge can then still recognize the folder by its marker file.
+    # A marker file identifies the folder as a platform folder, so delete the marker last.
+    # If a purge is interrupted, the marker file lets the next purge recognize the folder.
     for path in sorted(files, key=lambda path: path.name == STAMP):
         try:
             if path.is_dir() and not path.is_symlink():

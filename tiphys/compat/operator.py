@@ -66,8 +66,8 @@ def create_metadata(
 def may_begin(current: _Function, self: Any, join: Any, diagnosis: Any, expected: int, busy: bool) -> bool:
     """Return whether a member may start to join the group.
 
-    The adapter calls `current` and applies one extra rule. If the group has no ONLINE majority, a member may not rejoin
-    while the operator is busy with another member.
+    The adapter calls the current implementation and adds one rule. If the group has no ONLINE majority, a member may
+    not rejoin while the operator is busy with another member.
     """
     group = diagnosis.group
     lacks_majority = group is not None and 2 * sum(peer.state == "ONLINE" for peer in group.peers) <= expected

@@ -16,7 +16,7 @@ from tiphys.local.containers.helper import PATIENCE_SECONDS, PodsKube, connect
 
 
 class Api(PodsKube):
-    """The current Kubernetes client, extended with the methods of the earlier API.
+    """The current Kubernetes client, extended with the methods that the client had as of commit 777ac35.
 
     These methods raise `HTTPError` if the API server rejects a request.
     """

@@ -18,7 +18,7 @@ SELECTORS = (
 """Label selectors for the runs of health checks and drills.
 
 Runs started from the Argo UI have no template label, so they cannot be selected by template. To include them, the
-second selector matches every run that no CronWorkflow started. It excludes only four frequent, unrelated templates.
+second selector matches all unscheduled runs, except those of the four backup-related templates, which run often.
 """
 
 CHECK_EXPIRES = timedelta(hours=3)

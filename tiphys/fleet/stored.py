@@ -132,7 +132,7 @@ class StoredCluster:
         return (backup for backup in map(self._with_verification, self._own(names)) if backup.verdict != FAIL)
 
     def _own(self, names: Sequence[str]) -> Iterator[Backup]:
-        """Yield the backups in `names` that are finished and belong to this namespace."""
+        """Yield the backups in `names` that are finished and belong to the cluster's namespace."""
         for index, name in enumerate(names):
             try:
                 backup = self._manifests.request(name).result()
@@ -145,7 +145,7 @@ class StoredCluster:
                 yield backup
             else:
                 # This backup belongs to a cluster with the same name in another namespace.
-                # The next backups may belong to another namespace too, so prefetch their manifests in parallel.
+                # More backups may have to be skipped, so prefetch the next few manifests in parallel.
                 for following in names[index + 1 : index + CONCURRENCY]:
                     self._manifests.request(following)
 

@@ -20,8 +20,8 @@ Report = Callable[[str, str], None]
 def execute(kube: Kube, plan: Plan, remembered: dict[str, str], *, force: bool, report: Report) -> bool:
     """Apply a plan, and return whether a new webhook token was created.
 
-    The ApplySet parent is written first, listing both the old and the new kinds, so that a later install can find every
-    object even if this one is interrupted.
+    The ApplySet parent is written before its members, and lists the object kinds of both the old and the new
+    installation. If the install is interrupted, the next install can therefore still find every object.
 
     Raises:
         ToolError: The API server rejected an object. Earlier changes remain, and the next install continues from there.
@@ -46,7 +46,7 @@ def execute(kube: Kube, plan: Plan, remembered: dict[str, str], *, force: bool, 
         kube.delete(change.wanted)
         report(DELETE, change.name)
     # Delete our Secrets from any namespace that the installation no longer uses.
-    # A later uninstall would miss these Secrets, because it searches only the namespaces that the ApplySet lists.
+    # A later uninstall would miss leftover Secrets, because it searches only the ApplySet's current namespaces.
     for secret in members(kube, {("", "Secret")}, old_namespaces - namespaces):
         if secret["metadata"]["namespace"] != kube.namespace:
             kube.delete(secret)

@@ -28,7 +28,7 @@ GroupKind = tuple[str, str]
 
 
 def set_id(namespace: str, name: str = PARENT, kind: str = "ConfigMap") -> str:
-    """Return the ID of the ApplySet whose parent is in `namespace`, computed as the specification defines."""
+    """Return the ID of the ApplySet whose parent is in `namespace`, computed as specified in Kubernetes KEP-3659."""
     identity = f"{name}.{namespace}.{kind}."
     digest = base64.urlsafe_b64encode(hashlib.sha256(identity.encode()).digest()).rstrip(b"=").decode()
     return f"applyset-{digest}-v1"
@@ -91,13 +91,13 @@ def parent(
 
 
 def namespaces_of(parent: Object | None) -> set[str]:
-    """Return the additional namespaces that an ApplySet parent lists."""
+    """Return the namespaces in the `additional-namespaces` annotation of an ApplySet parent."""
     annotations = (parent or {}).get("metadata", {}).get("annotations") or {}
     return {name for name in str(annotations.get(NAMESPACES, "")).split(",") if name}
 
 
 def kinds_of(parent: Object | None) -> set[GroupKind]:
-    """Return the member kinds that a parent ConfigMap lists."""
+    """Return the kinds of object that an ApplySet contains, according to its parent ConfigMap."""
     annotations = (parent or {}).get("metadata", {}).get("annotations") or {}
     kind_names = [name for name in str(annotations.get(KINDS, "")).split(",") if name]
     return {(group, kind) for kind, _, group in (name.partition(".") for name in kind_names)}

@@ -58,7 +58,7 @@ class ArgoConfig:
 
 
 def read_all(kube: Kube, controllers: Controllers) -> list[ArgoConfig]:
-    """Return the configuration of each controller, in the same order."""
+    """Return the configuration of each Argo controller, in the order of `controllers.workloads`."""
     return [_read(kube, workload, container) for workload, container in controllers.workloads]
 
 
@@ -80,7 +80,7 @@ def parse(data: Mapping[str, str]) -> Object:
         return {key: yaml.safe_load(text) for key, text in data.items()}
     values = yaml.safe_load(data["config"]) or {}
     if not isinstance(values, dict):
-        raise yaml.YAMLError("the key config is not a mapping")
+        raise yaml.YAMLError("the value of `config` is not a mapping")
     return values
 
 

@@ -47,7 +47,7 @@ class Replacement:
 
 
 def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
-    """Return the EventBus whose volumes the plan would change, or None.
+    """Return the EventBus that must be replaced because the install would change its volumes, or None.
 
     Raises:
         ToolError: EventSources or Sensors that do not belong to Tiphys also use the bus.

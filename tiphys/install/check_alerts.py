@@ -17,7 +17,8 @@ Object = dict[str, Any]
 def check(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
     """Validate the ConfigMap that maps alerts to runbooks.
 
-    The allowed runbooks and parameters come from `objects`. Yield nothing if the ConfigMap is missing or unreadable.
+    The manifests in `objects` define which runbooks and parameters the mapping may use. Yield nothing if the ConfigMap
+    is missing or unreadable.
     """
     try:
         data = kube.call("GET", f"/api/v1/namespaces/{kube.namespace}/configmaps/{MAPPING}").get("data") or {}

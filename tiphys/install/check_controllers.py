@@ -45,7 +45,7 @@ class Controllers:
 
 
 def find_controllers(kube: Kube, part: Upstream) -> Controllers:
-    """Find a dependency's controllers. The result is empty on the local platform, which has no such workloads."""
+    """Find the workloads that run the controller of a dependency, such as Argo Events. The local platform has none."""
     if kube.cluster.where.platform is not None:
         return Controllers()
     listed, namespaces = _workloads(kube, part)
