@@ -18,7 +18,7 @@ def check(kube: Kube) -> Iterator[Finding]:
     try:
         letters = dead_letters(kube.cluster, kube.namespace)
     except (Forbidden, NotFound):
-        # Other checks already report a missing permission or CRD.
+        # Report nothing here, because `tiphys doctor` has separate checks for missing permissions and CRDs.
         return
     if letters:
         text = f"accepted events that did not start a run: {len(letters)}, the latest at {letters[-1].since}"

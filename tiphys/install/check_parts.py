@@ -64,7 +64,7 @@ def for_helm(finding: Finding) -> Finding:
 
 
 def installed_accounts(kube: Kube) -> list[Object]:
-    """Return the ServiceAccount that has the steps' image pull Secrets, as a one-item list, or [] if it is missing."""
+    """Return a list with the steps' ServiceAccount, `tiphys-runbooks`, or an empty list if it is missing."""
     account = existing.find(kube, "v1", "ServiceAccount", "tiphys-runbooks")
     return [account] if account else []
 

@@ -54,8 +54,8 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
         host = urlsplit(settings.endpoint or "").hostname or ""
         is_unreachable = isinstance(cause, StepError) and cause.exit_code == 75
         if host.endswith(_CLUSTER_DOMAINS):
-            # Report only a warning, because a cluster-internal host cannot be reached from outside the cluster.
-            # Even an HTTP error is inconclusive, because it may come from a proxy instead of the S3 server.
+            # Report only a warning, because this check cannot reach a cluster-internal host from outside the cluster.
+            # An HTTP error from such a host is also only a warning, because a proxy may have sent the response.
             return Finding(
                 "s3", WARNING, f"{where} has a cluster-internal address and cannot be checked from this machine"
             )

@@ -26,7 +26,7 @@ The default is 10 s, and the lowest useful value is 1 s (Argo Workflows, workflo
 
 
 def requeue_time(controllers: Controllers) -> Iterator[Finding]:
-    """Suggest a shorter requeue time if the controller uses the default."""
+    """Suggest a shorter requeue time if the Argo Workflows controller uses the default value."""
     for workload, container in controllers.workloads[:1]:
         if _REQUEUE in {variable["name"] for variable in container.get("env") or []}:
             continue

@@ -47,7 +47,7 @@ class StepImage:
 
 
 def of(objects: list[Object]) -> StepImage | None:
-    """Return the step image that the `reap-once` or `backup` template uses, or None if `objects` has neither."""
+    """Return the step image of the WorkflowTemplate `reap-once` or `backup`, or None if neither is in `objects`."""
     for manifest in objects:
         if manifest["kind"] != "WorkflowTemplate" or manifest["metadata"]["name"] not in ("backup", "reap-once"):
             continue
@@ -64,7 +64,7 @@ def of(objects: list[Object]) -> StepImage | None:
 
 
 def check(kube: Kube, image: StepImage, seconds: float = SECONDS) -> Finding:
-    """Run a pod that reports its Tiphys version, and delete it again."""
+    """Run a temporary pod that reports the Tiphys version of the step image."""
     if kube.cluster.where.platform is not None:
         return Finding(CHECK, OK, "not needed on the local platform")
     with suppress(Forbidden):

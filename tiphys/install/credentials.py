@@ -53,7 +53,7 @@ class S3:
     ca: str = field(default="", repr=False)
 
     def settings(self) -> Settings:
-        """Return these values as the S3 settings that a step would read. Raise ToolError if a value is invalid."""
+        """Convert this object to the S3 `Settings` that a step would read. Raise ToolError if a value is invalid."""
         environment = {
             "S3_BUCKET": self.bucket,
             "S3_ENDPOINT": self.endpoint,
@@ -70,7 +70,7 @@ class S3:
             raise ToolError(str(error)) from error
 
     def data(self) -> dict[str, str]:
-        """Return the Secret's data, without empty values."""
+        """Return the data for the S3 Secret, omitting empty values."""
         values = {
             "bucket": self.bucket,
             "endpoint": self.endpoint,
@@ -125,12 +125,12 @@ def _secret(name: str, data: Mapping[str, str]) -> Object:
 
 
 def webhook_secret() -> Object:
-    """Return the Secret with a new bearer token."""
+    """Return a Secret that contains a new bearer token for the webhook."""
     return _secret(WEBHOOK, {"token": secrets.token_urlsafe(TOKEN_BYTES)})
 
 
 def github_secret() -> Object:
-    """Return the Secret with a new signing secret for GitHub deliveries."""
+    """Return a Secret that contains a new key for signing GitHub webhook deliveries."""
     return _secret(GITHUB, {"secret": secrets.token_urlsafe(TOKEN_BYTES)})
 
 

@@ -34,7 +34,7 @@ def _unified(change: Change) -> Iterator[str]:
     before = _text(change.before) if change.before else []
     after = _text(change.after) if change.after else []
     difference = list(difflib.unified_diff(before, after, n=2, lineterm=""))
-    # Skip the two file name headers.
+    # Skip the `---` and `+++` header lines of the unified diff.
     yield from difference[2:]
     if not difference:
         yield "(no values change; Tiphys becomes the manager of these fields)"

@@ -52,7 +52,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     for part in needed:
         kinds = check_cluster.kinds(kube, part)
         yield kinds
-        # Skip the controller check if the CRDs are missing, because the dependency is already reported as absent.
+        # If a dependency's CRDs are missing, it has just been reported as absent, so do not check its controller.
         if not kinds.blocks:
             yield check_controllers.check(events if part is upstream.EVENTS else kube, part, controllers[part.word])
     yield from check_argo.check(kube, configs, instance_id, seen_all=not workflows.spaces)

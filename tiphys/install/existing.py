@@ -88,7 +88,7 @@ def has_other_workflows(kube: Kube) -> bool:
             listed = kube.all(kube.resource(ownership.ARGO, kind))
         except (Forbidden, NotFound, UnknownKind):
             continue
-        # Skip objects that only run a WorkflowTemplate of this namespace, because this loop checks the template itself.
+        # Skip an object that runs a WorkflowTemplate in this namespace, because the template is checked instead.
         if any(not ownership.is_tiphys(item) and not _runs_local_template(item) for item in listed):
             return True
     return False

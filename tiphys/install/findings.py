@@ -34,7 +34,7 @@ class Finding:
     blocks: bool = False
 
     def lines(self, width: int = 0) -> list[str]:
-        """Return the lines to print, wrapped at `width` columns unless that is 0."""
+        """Format the finding as lines wrapped at `width` columns. A `width` of 0 disables wrapping."""
         head = f"{self.level:<8} {self.check:<20} "
         if not width:
             return [head + self.text, *(_FIX_INDENT + line for line in self.fix)]

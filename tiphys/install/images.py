@@ -21,7 +21,7 @@ _SECRET = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
 
 def check(repository: str, pull_secret: str) -> None:
-    """Raise ToolError if the repository or the Secret name is invalid. Empty values are allowed."""
+    """Raise ToolError if the image repository or the pull Secret's name is invalid. Empty values are allowed."""
     if repository and not _REPOSITORY.fullmatch(repository):
         raise ToolError(
             f"--step-image {repository!r} is not a valid repository. Use a name such as "
@@ -35,7 +35,7 @@ def check(repository: str, pull_secret: str) -> None:
 
 
 def adapt(objects: list[Object], repository: str, pull_secret: str) -> list[Object]:
-    """Return the objects with the step image's repository replaced and the pull Secret added to ServiceAccounts."""
+    """Return the objects changed to pull the step image from `repository`, using the Secret `pull_secret`."""
     if repository and repository != STEP:
         tag = version("tiphys")
         objects = [_replaced(item, f"{STEP}:{tag}", f"{repository}:{tag}") for item in objects]

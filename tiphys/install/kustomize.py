@@ -69,8 +69,8 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
         elif manifest["kind"] not in CLUSTER_WIDE:
             manifest["metadata"]["namespace"] = namespace
         if manifest["kind"] == "EventSource":
-            # Update the namespaces that the EventSource watches.
-            # Kustomize also rewrites the watched namespaces, because base/namespace-fields.conf lists that field.
+            # Make the EventSource watch the new namespace.
+            # Kustomize makes the same change, as configured in base/namespace-fields.conf.
             for watch in manifest["spec"].get("resource", {}).values():
                 watch["namespace"] = namespace
         for subject in manifest.get("subjects", []):
@@ -112,7 +112,7 @@ def _read(path: Path) -> list[Object]:
 
 @functools.cache
 def _parsed(text: str) -> list[Object]:
-    # The C loader is ten times as fast, but not every PyYAML build includes it.
+    # Use PyYAML's C loader if it is available, because it is ten times as fast as the Python loader.
     return list(filter(None, yaml.load_all(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))))
 
 

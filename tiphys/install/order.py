@@ -26,10 +26,10 @@ _ORDER = (
 
 
 def rank(kind: str) -> int:
-    """Return a kind's position in the apply order. Unlisted kinds are applied together with WorkflowTemplates."""
+    """Return a kind's position in the apply order. Kinds missing from `_ORDER` are ranked as WorkflowTemplate."""
     return _ORDER.index(kind) if kind in _ORDER else _ORDER.index("WorkflowTemplate")
 
 
 def sort_key(one: dict[str, Any]) -> tuple[int, str]:
-    """Return a sort key that orders objects by the rank of their kind, then by name."""
+    """Return a sort key that puts objects in the order in which their kinds are applied, and then by name."""
     return rank(str(one["kind"])), str(one["metadata"]["name"])

@@ -44,13 +44,13 @@ def check(live: Object, namespace: str) -> None:
     if release := helm_release(live):
         raise NotOurs(f"{name} is managed by {release}")
     # Check only Argo objects for a name clash.
-    # Our non-Argo objects are all named `tiphys-*`, so an existing object with such a name is assumed to be ours.
+    # Non-Argo objects of Tiphys are all named `tiphys-*`, so assume that an object with such a name belongs to Tiphys.
     if live["apiVersion"] == ARGO and not is_tiphys(live):
         raise NotOurs(f"{name} exists and is not part of Tiphys")
 
 
 def other_users(kube: Kube, bus: Object) -> list[str]:
-    """Return the EventSources and Sensors on a bus that are not part of this installation, as ``Kind/name``."""
+    """Return the EventSources and Sensors that use `bus` but are not part of this installation, as ``Kind/name``."""
     clients = []
     for kind in ("EventSource", "Sensor"):
         try:

@@ -87,7 +87,7 @@ class InstallOptions:
     own_namespace: bool = True
 
     def remembered(self) -> dict[str, str]:
-        """Return the options as data for the installation's ConfigMap."""
+        """Serialize the options as ConfigMap data, so that a later install can reuse them."""
         values = {"overlays": ",".join(self.overlays), "host": self.host, "allow": ",".join(self.allow)}
         image = "" if self.step_image == images.STEP else self.step_image
         optional = {
@@ -186,8 +186,8 @@ def load(options: InstallOptions, namespace: str) -> Pack:
 
 
 def _is_selected(manifest: Object, options: InstallOptions) -> bool:
-    # If an existing event bus is used, omit our EventBus.
-    # Also omit our bus's NetworkPolicy and PodDisruptionBudget, which would select the existing bus's pods.
+    # If the installation uses an existing event bus, omit the Tiphys EventBus.
+    # Also omit the NetworkPolicy and PodDisruptionBudget `tiphys-eventbus`, which would select the existing bus's pods.
     if not options.own_bus and (manifest["kind"] == "EventBus" or manifest["metadata"]["name"] == "tiphys-eventbus"):
         return False
     optional = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 LABEL = "tiphys.dev/part"
-"""Label whose value is the optional part of Tiphys that an object belongs to. Required objects have no such label."""
+"""Label that assigns an object to an optional part of Tiphys, such as `events`. Required objects lack this label."""
 
 KIT = "kit"
 """The required part of Tiphys, called the team kit: templates, schedules, service accounts and settings.
@@ -26,7 +26,7 @@ def part_of(manifest: dict[str, Any]) -> str:
 
 
 def suffixed(name: str, namespace: str) -> str:
-    """Return the name of a cluster-scoped object with a namespace suffix."""
+    """Return the name of a cluster-scoped object with the namespace appended."""
     return f"{name}-{namespace}"
 
 

@@ -62,7 +62,7 @@ class Plan:
 
     @property
     def conflicts(self) -> list[str]:
-        """Return a line for each conflict."""
+        """Return a description of each field that conflicts with another field manager."""
         return [f"{change.name}: {text}" for change in self.changes for text in change.conflicts]
 
     @property
@@ -73,7 +73,7 @@ class Plan:
 def make_plan(
     kube: Kube, objects: list[Object], *, force: bool, report: Callable[[int, int], None], leave_nodes: bool = False
 ) -> Plan:
-    """Return the changes that apply `objects` and delete the installed objects that are no longer among them.
+    """Return a plan that applies `objects` and deletes any installed object that is not in `objects`.
 
     Args:
         objects: The objects to install, in apply order.
@@ -137,8 +137,8 @@ def stale(kube: Kube, parent: Object | None, desired: Iterable[Object], *, leave
         return (*applyset.group_kind(manifest), meta.get("namespace") or kube.namespace, meta["name"])
 
     names = set(map(identity, desired))
-    # Decide from `leave_nodes`, not from the ApplySet parent, whether to search for ClusterRoles and their bindings.
-    # After a grant with `--only-node-permissions`, the ApplySet parent lists neither ClusterRoles nor their bindings.
+    # The ApplySet parent does not list the kinds that `--only-node-permissions` creates.
+    # Unless `leave_nodes` is set, search for ClusterRoles and their bindings even if the ApplySet parent omits them.
     kinds = applyset.kinds_of(parent) - node_permissions.KINDS - {("", "Namespace")}
     if not leave_nodes:
         kinds |= node_permissions.KINDS
@@ -172,7 +172,7 @@ def members(kube: Kube, kinds: Iterable[applyset.GroupKind], namespaces: Iterabl
                     continue
                 except Forbidden:
                     # A user may have only limited access to the shared event bus's namespace.
-                    # In the bus's namespace, ignore a denied list request unless it is for EventSources or Sensors.
+                    # In the bus's namespace, require permission to list only EventSources and Sensors.
                     if namespace == kube.namespace or kind in ("EventSource", "Sensor"):
                         raise
                     continue
@@ -200,7 +200,7 @@ def _plan_change(kube: Kube, desired: Object, namespace_exists: bool, force: boo
     except Conflict as error:
         conflicts = tuple(f"{cause['field']}: {cause['message']}" for cause in error.causes) or (error.message,)
         # Repeat the dry run with `force`, so that the diff can show the result of overwriting the conflicting fields.
-        # A forced dry run cannot conflict, so any error from it has another cause and is left to propagate.
+        # Do not catch errors from the forced dry run, because they cannot be field conflicts.
         after = kube.apply(desired, force=True, dry_run=True)
     except ToolError as error:
         raise type(error)(f"{display_name(desired)}: {error.message}") from error

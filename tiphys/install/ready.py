@@ -14,7 +14,7 @@ Object = dict[str, Any]
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}
-"""Deployment labels whose value is the name of the owning EventSource or Sensor, keyed by the owner's kind."""
+"""For each kind, the label in which Argo Events records the name of a Deployment's EventSource or Sensor."""
 _POD_LABELS = {"EventBus": "eventbus-name", **_DEPLOYED}
 SETTLE_SECONDS = 10.0
 """How long new pods must stay ready before the install succeeds.
@@ -24,7 +24,7 @@ A single readiness check is not enough. A Sensor pod that cannot connect to the 
 
 
 def watch(kube: Kube, objects: list[Object], seconds: float, settle_seconds: float = 0) -> Iterator[dict[str, str]]:
-    """Yield a mapping from each object that is not ready to the reason, whenever that mapping changes.
+    """Yield the unready objects whenever their state changes, as a mapping of object name to reason.
 
     If all objects become ready in time, the last mapping is empty.
 
@@ -94,7 +94,7 @@ def _describe_pods(pods: list[Object]) -> str:
 
 
 def describe(objects: list[Object]) -> str:
-    """Return the names of the objects that `watch` waits for."""
+    """Return the names of the EventBuses, EventSources and Sensors in `objects`, separated by commas."""
     return ", ".join(display_name(item) for item in objects if item["kind"] in ("EventBus", *_DEPLOYED))
 
 

@@ -144,7 +144,10 @@ def blocking_work(kube: Kube) -> list[str]:
 
 
 def blocking_drains(kube: Kube) -> list[str]:
-    """Return the reasons not to revoke node permissions yet: active drains, and changes that `reap` must still undo."""
+    """Return the reasons not to revoke node permissions yet.
+
+    The possible reasons are active drains, and drill changes that the `reap` runbook has not undone yet.
+    """
     active = {run["metadata"]["name"]: _template(run) for run in _active_runs(kube)}
     lines = [f"run {name} has not ended" for name, template in active.items() if template == "node-drain-drill"]
     with contextlib.suppress(NotFound):
@@ -232,7 +235,7 @@ def delete_objects(
 
 
 def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
-    """Return the remaining dependents of the `deleted` objects, including the volume claims of a deleted event bus."""
+    """Return the objects that the `deleted` objects left behind, including an event bus's volume claims."""
     listed = []
     for namespace in sorted({item["metadata"].get("namespace") or kube.namespace for item in deleted}):
         for version, kind in _DEPENDANT_KINDS:
@@ -260,8 +263,8 @@ def dependants(kube: Kube, deleted: list[Object]) -> list[Object]:
 
 def wait_until_gone(find_remaining: Callable[[], list[Object]], deadline: float, report: Report) -> list[Object]:
     """Poll until `find_remaining` returns nothing, reporting progress. Return the objects left at the deadline."""
-    # Most objects disappear within one polling interval, so wait that long before reporting any progress.
-    # This initial wait happens even if `deadline` has already passed.
+    # Most deleted objects disappear quickly, so wait for one polling interval before reporting any progress.
+    # The objects get at least one polling interval to disappear, even if `deadline` has already passed.
     for _ in polling.poll(PAUSE_SECONDS, interval=PAUSE_SECONDS):
         if not find_remaining():
             return []

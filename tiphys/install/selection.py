@@ -129,7 +129,7 @@ def _nodes(kube: Kube, found: Existing, parts: Parts, is_first: bool) -> tuple[b
         return True, False
     if not found.grant.is_visible or not node_permissions.may_manage(kube):
         return False, True
-    # Keep existing node permissions even with `--kit`.
+    # Keep existing node permissions even with `--kit`, the option that selects only the required part of Tiphys.
     # Teams pass `--kit` on every upgrade, and an upgrade must not revoke their node permissions.
     return found.grant.exists and parts.node_permissions is None, False
 

@@ -23,9 +23,12 @@ from tiphys.runs.errors import ToolError
 Object = dict[str, Any]
 
 TEAM = "tiphys.dev/team"
-"""Label on each object in the shared namespace. Its value is the team's namespace."""
+"""Label on each object that is moved to the namespace of a shared event bus. Its value is the team's namespace."""
 SENSOR_ROLE = "tiphys-events"
-"""Name of the Role and RoleBinding that let the Sensors create runs. Both stay in the team's namespace."""
+"""Name of the Role and RoleBinding that let the Sensors create runs.
+
+Both objects stay in the team's namespace when the Sensors move to the namespace of a shared event bus.
+"""
 LONGEST_NAMESPACE = 30
 """Namespace names above this length are shortened, so that the webhook's Service name fits in 63 characters."""
 
@@ -36,15 +39,15 @@ _POD_LABELS = ("eventsource-name", "sensor-name")
 
 
 def shared_name(name: str, namespace: str) -> str:
-    """Return the name of a team's object in the shared namespace.
+    """Return the name that a team's object gets when it is moved to the namespace of a shared event bus.
 
     For example, `tiphys-webhook` in namespace `shop` becomes `tiphys-shop-webhook`. Two teams cannot get the same
     name, provided that no Tiphys object's name is a suffix of another object's name of the same kind.
     """
     if len(namespace) > LONGEST_NAMESPACE:
         namespace = f"{namespace[:22]}-{hashlib.sha256(namespace.encode()).hexdigest()[:8]}"
-    # End the shared name of the Secret `tiphys-tls` with `ingress-tls` instead of `tls`, to avoid a name collision.
-    # Team `x-webhook`'s `tiphys-tls` and team `x`'s `tiphys-webhook-tls` would otherwise get the same shared name.
+    # Rename the Secret `tiphys-tls` to `tiphys-NAMESPACE-ingress-tls`, because `tiphys-NAMESPACE-tls` can collide.
+    # For example, `tiphys-x-webhook-tls` could come from namespace `x-webhook` or from namespace `x`.
     ending = "ingress-tls" if name == "tiphys-tls" else name.removeprefix("tiphys-")
     return f"tiphys-{namespace}-{ending}"
 
@@ -92,7 +95,7 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
     kind, metadata = manifest["kind"], manifest["metadata"]
     for subject in manifest.get("subjects", []):
         subject |= {"name": shared_name(subject["name"], namespace), "namespace": events_namespace}
-    # Roles and RoleBindings are not moved, because they grant access to the team's own namespace.
+    # Leave Roles and RoleBindings in the team's namespace, because they grant access to that namespace.
     if kind in ("Role", "RoleBinding"):
         return manifest
     metadata["namespace"] = events_namespace
@@ -107,9 +110,9 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
 
 
 def _references(manifest: Object) -> Iterator[tuple[Any, str | int]]:
-    """Yield the fields in which a manifest refers by name to an object that moves to the shared namespace.
+    """Yield a manifest's references to objects that are renamed for the shared event bus.
 
-    Each field is a (dict, key) or (list, index) pair, so that the caller can replace the name.
+    Each reference is a (dict, key) or (list, index) pair, so that the caller can replace the name.
     """
     spec = manifest.get("spec", {})
     if "serviceAccountName" in spec.get("template", {}):

@@ -19,7 +19,7 @@ from tiphys.local.api.errors import ApiError, Gone, Unreachable
 log = logging.getLogger(__name__)
 
 Key = tuple[str, str]
-"""Namespace (empty for cluster-scoped objects) and name."""
+"""An object's namespace and name. The namespace is empty for a cluster-scoped object."""
 
 
 def key_of(obj: dict[str, Any]) -> Key:

@@ -144,4 +144,4 @@ COLUMNS: dict[str, tuple[str, ...]] = {
     ),
     "customresourcedefinitions": ("Created At=.metadata.creationTimestamp",),
 }
-"""Printer columns by resource. Resources that are not listed show only their age."""
+"""The columns of `kubectl get` by resource. A resource without an entry shows only its name and age."""

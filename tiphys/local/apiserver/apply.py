@@ -66,7 +66,7 @@ def server_side_apply(
     if own_entry is not None:
         still_owned = set().union(*owned.values()) | fields
         previous_fields = from_fields_v1(own_entry.get("fieldsV1") or {})
-        # Remove short paths first, so that a list item is removed before the merge key field that identifies it.
+        # Remove parents before their children, because a list item cannot be found once its merge key is removed.
         for path in sorted(previous_fields - fields - IDENTITY, key=len):
             if not any(other[: len(path)] == path for other in still_owned):
                 remove_at(merged, path)

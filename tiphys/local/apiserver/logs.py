@@ -37,7 +37,8 @@ async def handle_log(request: web.Request, target: Target, store: Store, home: P
     follow = is_true(request, "follow") and not previous
     tail, limit = whole_number(request, "tailLines"), whole_number(request, "limitBytes")
     status = status_of(pod, container)
-    # During a restart back-off, the log has not been rotated yet, so serve `previous` from the current file.
+    # While a container waits to restart, the current log file still contains the output of its previous run.
+    # A request with `previous=true` therefore reads the current file during the back-off.
     backing_off = "waiting" in (status.get("state") or {}) and bool(status.get("lastState"))
     path = log_file(home, pod, container, previous and not backing_off)
     try:
@@ -88,7 +89,7 @@ def _start_of_tail(file: BinaryIO, lines: int) -> int:
         offset -= step
         file.seek(offset)
         block = file.read(step)
-        # Ignore the newline at the end of the file, so that it is not counted as the start of another line.
+        # Do not count the newline at the end of the file as the start of another line.
         body = block[:-1] if not tail and block.endswith(b"\n") else block
         tail = block
         count = body.count(b"\n")

@@ -130,7 +130,7 @@ def _field(path: list[str], is_equal: bool, value: str) -> Predicate:
         field: Any = obj
         for step in path:
             field = field.get(step) if isinstance(field, dict) else None
-        if isinstance(field, dict):  # A selector on an Event's `source` field compares the value of `source.component`.
+        if isinstance(field, dict):  # A field selector on an Event's `source` is matched against `source.component`.
             field = field.get("component")
         text = "" if field is None else str(field).lower() if isinstance(field, bool) else str(field)
         return (text == value) is is_equal

@@ -112,7 +112,7 @@ def _merge_list(field: str, old: Any, patch: list[Any]) -> list[Any]:
 
 
 def _reorder(merged: dict[str, Any], field: str, order: list[Any]) -> None:
-    """Sort a list according to a `$setElementOrder` directive. Unlisted items keep their order and go last."""
+    """Sort a list by a `$setElementOrder` directive. Items that the directive omits go last, in their current order."""
     items = merged.get(field)
     if not isinstance(items, list):
         return

@@ -181,7 +181,7 @@ def _secret(obj: dict[str, Any]) -> list[Cause]:
             data[key] = base64.b64encode(value.encode()).decode()
     size = 0
     for key, value in data.items():
-        # Never include the value in the error, because it may be a password.
+        # Never include a Secret's value in an error message, because it may be a password.
         try:
             size += len(base64.b64decode(value or "", validate=True))
         except (binascii.Error, ValueError, TypeError):

@@ -27,7 +27,7 @@ IMAGES = {
 """Maps each container role to the Oracle image that it replaces."""
 
 FOLDERS = {
-    # Keep the data in a subdirectory, because the mount point cannot be replaced atomically and may not be empty.
+    # Put MySQL's data directory below the mount point, which cannot be replaced atomically and may contain files.
     "/var/lib/mysql": Path("/var/lib/mysql/data"),
     "/var/run/mysqld": Path("/var/run/mysqld"),
     "/etc/my.cnf.d": Path("/etc/my.cnf.d"),

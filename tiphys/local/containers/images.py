@@ -68,7 +68,7 @@ def _helper(module: str, pod: Mapping[str, Any], home: Path | None, *args: str) 
     meta = pod["metadata"]
     home_option = ["--home", str(home)] if home else []
     arguments = [*home_option, "--namespace", meta["namespace"], "--pod", meta["name"], *args]
-    # A container's HOME is not the user's home directory, so pass the paths of the user's cache explicitly.
+    # Pass the paths of the user's cache as environment variables, because a container has a different `HOME`.
     env = {CACHE: str(cache_folder()), FOLDER: str(folder())}
     return Launch([sys.executable, "-m", f"tiphys.local.containers.{module}", *arguments], env)
 

@@ -32,7 +32,7 @@ CLONE_SECONDS, RESTART_SECONDS = 24 * 3600, 120
 
 
 class ShellSource:
-    """A view of a dump without the files that MySQL Shell would not load.
+    """A view of a dump that contains only the files that MySQL Shell would load.
 
     ``tiphys.json`` is always hidden. The file with the user accounts is hidden unless `users` is true.
     """
@@ -118,7 +118,7 @@ def finish_clone(address: str, root: Account, admin: Account, recovery: Account)
         try:
             with Session(root.user, root.password, address=address, read_seconds=60) as session:
                 if not session.rows(f"SHOW SCHEMAS LIKE '{SCHEMA}'") and session.rows("SELECT @@read_only") == [(0,)]:
-                    continue  # The server has not restarted with the cloned data yet.
+                    continue  # Keep waiting until the server has restarted with the cloned data.
                 create_local(session, recovery_statements(recovery))
                 session.run("SET GLOBAL super_read_only=OFF")
                 session.rows("SET PASSWORD FOR %s@%s = %s", (admin.user, admin.host, admin.password))

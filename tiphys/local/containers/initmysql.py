@@ -36,7 +36,7 @@ def initial_settings(folder: str) -> list[str]:
     found = {name: value for file in files for name, value in settings_of(file.read_text()).items()}
     settings = [f"{name}={found[name]}" for name in INITIAL if found.get(name, "").isalnum()]
     # Omit settings that equal MySQL's defaults, so that the prebuilt data directory template can be used.
-    # A non-default setting requires a new data directory template, which cannot be created in a read-only image.
+    # A non-default setting needs its own data directory template, which cannot be built in a read-only image.
     return [setting for setting in settings if setting not in ("innodb_page_size=16384", "lower_case_table_names=0")]
 
 

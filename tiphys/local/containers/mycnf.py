@@ -9,10 +9,10 @@ from pathlib import Path
 from tiphys.local.innodbcluster.names import SERVER_PORT, group_address, group_port
 
 # These settings reduce the resident memory of an idle MySQL 9.7.4 from 548 MB to 280 MB, to suit laptops.
-# Monitoring and drills read the Performance Schema's tables for replication, threads, data locks and digests.
-# The Performance Schema therefore stays enabled.
+# The Performance Schema stays enabled, because monitoring and drills read its tables.
+# Monitoring and drills need the tables for replication, threads, data locks and statement digests.
 # To save memory, the Performance Schema history tables are kept small and memory instrumentation is turned off.
-# The InnoDBCluster's `spec.mycnf` is included later in my.cnf, so it overrides these defaults.
+# The InnoDBCluster's `spec.mycnf` is included later in my.cnf, so it overrides the defaults in `_SIZES`.
 _SIZES = """\
 innodb_buffer_pool_size=128M
 innodb_buffer_pool_chunk_size=32M
@@ -108,5 +108,5 @@ def _group_settings(address: str) -> dict[str, object]:
         admin_settings = {"admin_address": "127.0.0.1", "admin_port": group_port(address)}
         return {**admin_settings, **local_address, "loose_group_replication_ip_allowlist": "127.0.0.0/8"}
     # Allow group connections from all addresses, because pod IPs on a real cluster are unpredictable.
-    # Members must still authenticate with a MySQL account to join the group.
+    # Although the allowlist is open, a server must authenticate with a MySQL account to join the group.
     return {**local_address, "loose_group_replication_ip_allowlist": "0.0.0.0/0"}

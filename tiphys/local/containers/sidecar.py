@@ -85,7 +85,7 @@ def configure(address: str, socket: str, root: Account, admin: Account, recovery
 def _load_dump(kube: PodsKube, pod: str, root: Account, admin: Account, recovery: Account) -> None:
     """Load the `initDB` data into a new cluster's first server. On failure, the sidecar exits and is restarted."""
     cluster = kube.cluster(kube.get("pods", pod)["metadata"]["labels"][names.LABEL_CLUSTER])
-    # Import the dump loader only after this check, so that a sidecar with nothing to load does not depend on it.
+    # Import the dump loader lazily, so that a sidecar with no `initDB` data to load does not depend on it.
     if not (cluster["spec"].get("initDB") and pod.endswith("-0")):
         return
     from tiphys.local.containers import init_db

@@ -64,7 +64,7 @@ class Visits:
         async with asyncio.timeout(TURN_SECONDS):
             await self._free.acquire()
         visit = asyncio.get_running_loop().run_in_executor(self._threads, self._visit)
-        # Release the semaphore only when the query finishes, because a cancelled request still uses its connection.
+        # A query keeps its connection even if the request is cancelled, so release the semaphore when the query ends.
         visit.add_done_callback(lambda _: self._free.release())
         return await asyncio.shield(visit)
 

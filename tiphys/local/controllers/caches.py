@@ -67,7 +67,7 @@ class Caches:
         )
 
     def enqueue_controllers(self, resource: str, kind: str, queue: WorkQueue) -> None:
-        """Whenever a `resource` object changes, enqueue its controlling owner if the owner is of the given `kind`."""
+        """Enqueue an object of type `kind` whenever a `resource` object that it controls changes."""
 
         def changed(_change: str, obj: dict[str, Any]) -> None:
             for owner in obj["metadata"].get("ownerReferences") or []:

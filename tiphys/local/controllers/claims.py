@@ -56,7 +56,7 @@ class ClaimController:
             return
 
     def _is_mounted(self, key: tuple[str, str]) -> bool:
-        # Like Kubernetes, ignore finished pods, even if they still have a symlink to the claim's directory.
+        # As in Kubernetes, a finished pod does not keep a claim in use, even if it still has a symlink to the volume.
         pods = self._caches.within("pods", key[0])
         return any(key[1] in claims_of(pod) and not is_finished(pod) for pod in pods)
 

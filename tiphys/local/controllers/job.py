@@ -35,7 +35,7 @@ def is_finished(job: dict[str, Any]) -> bool:
 
 
 def backoff_delay(failed: Sequence[dict[str, Any]], now: datetime) -> float:
-    """Return the remaining backoff in seconds, given the Job's `failed` pods, or 0 if the next pod can start now."""
+    """Return the seconds to wait before replacing a Job's `failed` pods, or 0 if the next pod can start now."""
     if not failed:
         return 0.0
     delay = FIRST_PAUSE

@@ -92,7 +92,7 @@ def _refusal(pod: Object, node: Object, nodes: Sequence[Object], running: Sequen
     if condition(node, "Ready").get("status") != "True":
         return "node(s) were not ready"
     for taint in (node.get("spec") or {}).get("taints") or []:
-        # Skip the `unschedulable` taint, because the check for a cordoned node above already covers it.
+        # Skip the `unschedulable` taint, because this function has already checked whether the node is cordoned.
         if taint.get("effect") in _EFFECTS and taint["key"] != cordon["key"] and not tolerates(pod, taint):
             return f"node(s) had untolerated taint {{{taint['key']}: {taint.get('value', '')}}}"
     if not _node_matches(pod, node):
@@ -127,8 +127,8 @@ def _affinity_refusal(pod: Object, node: Object, nodes: Sequence[Object], runnin
     domain = _Domains(nodes)
     for term in _terms(pod, "podAffinity"):
         matching = [other for other in running if _term_selects(term, pod, other)]
-        # If a group of pods requires affinity to each other, the first of them has no pod to match.
-        # Allow the first pod of such a group on any node.
+        # If pods must run next to each other, the first one to be scheduled has no running pod to match.
+        # Ignore an affinity term if it matches the pod itself and no running pod matches it yet.
         is_first = not matching and _term_selects(term, pod, pod)
         if not is_first and not any(domain.same(term["topologyKey"], node, other) for other in matching):
             return "node(s) didn't match pod affinity rules"

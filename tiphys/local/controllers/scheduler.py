@@ -22,7 +22,7 @@ class Scheduler:
         self._caches = caches
         self._queue = WorkQueue()
         # `_assumed` holds the pods that have been bound to a node but still appear unscheduled in the cache.
-        # The scheduler counts the assumed pods, so that it does not assign a burst of new pods to the same node.
+        # The scheduler counts the pods in `_assumed`, so that it does not assign a burst of new pods to the same node.
         self._assumed: dict[str, dict[str, Any]] = {}
         self._unschedulable: set[tuple[str, str]] = set()
         self._event_tasks: set[asyncio.Task[None]] = set()

@@ -129,7 +129,10 @@ def claim_name(template: Object, owner: Object, ordinal: int) -> str:
 
 
 def _roll(owner: Object, by_ordinal: Mapping[int, Object], result: Plan) -> None:
-    """Delete the outdated pod with the highest ordinal, provided that all pods with higher ordinals are ready."""
+    """Plan the next step of a rolling update, which replaces pods in descending order of ordinal.
+
+    An outdated pod is deleted only when all pods with higher ordinals are updated and ready.
+    """
     strategy = owner["spec"].get("updateStrategy") or {}
     if strategy.get("type", "RollingUpdate") != "RollingUpdate":
         return

@@ -112,7 +112,7 @@ class Engine:
         self.queue.add(key)
 
     def _config_map_changed(self, change: str, config_map: Json) -> None:
-        # The ConfigMap may have raised a semaphore's limit, so try again to grant the pending lock requests.
+        # A change to a ConfigMap may raise a semaphore's limit, so try again to grant the pending lock requests.
         self.locks.serve()
 
     def _granted(self, holder: str) -> None:
@@ -184,7 +184,7 @@ class Engine:
         looked_up: set[tuple[str, str, str]] = set()
         fetched: dict[tuple[str, str, str], Json] = {}
         while True:
-            # All workflows share these two attributes, which is safe because `advance` never yields to another task.
+            # All workflows can safely share `_cache_misses` and `_fetched`, because `advance` never awaits.
             self._cache_misses, self._fetched = set(), fetched
             try:
                 outcome = advance(workflow, views, now, self._lookup(key[0]), self.locks)

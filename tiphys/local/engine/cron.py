@@ -155,7 +155,7 @@ def _condition_holds(cron: Json, now: datetime) -> bool:
 
 
 def _due(cron: Json, last: datetime, now: datetime, considered: datetime | None) -> bool:
-    """Return whether a run should still be started for `last`, the most recent scheduled time."""
+    """Return whether to start a run now for `last`, the most recent scheduled time."""
     meta, spec = cron["metadata"], cron["spec"]
     last_run = (cron.get("status") or {}).get("lastScheduledTime")
     last_time = parse_time(last_run or meta["creationTimestamp"])
@@ -201,7 +201,7 @@ def reference_to(workflow: Json) -> Json:
 
 
 def old_runs(spec: Json, children: list[Json]) -> list[str]:
-    """Return the names of the oldest finished Workflows, which exceed the CronWorkflow's history limits."""
+    """Return the names of the finished Workflows that exceed the CronWorkflow's history limits."""
     excess = []
     for succeeded, name, default in ((True, "successfulJobsHistoryLimit", 3), (False, "failedJobsHistoryLimit", 1)):
         limit = spec.get(name)

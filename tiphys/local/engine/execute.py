@@ -226,7 +226,7 @@ class _TemplateRun:
         return node
 
     def time_left(self, node: Json | None, deadline: datetime | None) -> tuple[int | None, str]:
-        """Return the time left until the pod's deadline in seconds, and a failure message for the pod's node.
+        """Return the seconds left until the pod's deadline, and a failure message for the pod's node.
 
         The time is None if there is no deadline. The message is empty unless the deadline has passed.
         """
@@ -282,7 +282,7 @@ def workflow_deadline(run: Run) -> datetime | None:
 
 
 def _key_format(run: Run) -> str:
-    """Return the key format of the artifact repository that the workflow uses."""
+    """Return the pattern for S3 keys (`keyFormat`) from the workflow's artifact repository."""
     reference = run.spec.get("artifactRepositoryRef") or {}
     config_map = run.lookup("ConfigMap", reference.get("configMap") or "artifact-repositories")
     if config_map is None:

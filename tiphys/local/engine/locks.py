@@ -42,7 +42,7 @@ class Locks:
     _count: int = 0
 
     def hold(self, holder: str, key: str) -> None:
-        """Record that `holder` holds the lock `key`, without checking the limit."""
+        """Record that `holder` holds the lock `key`, even if the lock already has its maximum number of holders."""
         self.holders.setdefault(key, set()).add(holder)
 
     def wait(self, holder: str, keys: tuple[str, ...], priority: int = 0, created: str = "") -> None:
@@ -106,7 +106,7 @@ class Locks:
         return holder in holders or len(holders) < self._limit_now(key)
 
     def _limit_now(self, key: str) -> int:
-        """Return a lock's limit, or 0 if the limit is unknown.
+        """Return a lock's limit (its maximum number of holders), or 0 if the limit is unknown.
 
         With a limit of 0, requests for the lock stay queued until its real limit can be read again.
         """

@@ -12,7 +12,7 @@ from tiphys.local.engine.model import OUTPUTS, Json, PodView, SpecError, fulfill
 from tiphys.local.engine.run import Run
 
 DEADLINE_MARGIN = timedelta(seconds=2)
-"""Time that the kubelet has to terminate a pod after its deadline. After that, the engine stops the pod."""
+"""Time that the kubelet gets to terminate a pod whose deadline has passed. The engine then stops the pod."""
 
 
 def observe(run: Run) -> None:
@@ -49,7 +49,7 @@ def settled(run: Run) -> bool:
 
 
 def _clean_up_pod(run: Run, node: Json, view: PodView | None) -> None:
-    """Stop the pod of a node that failed because of a shutdown or deadline, and store the pod's outputs."""
+    """Stop a node's pod and store its outputs. The node has already failed because of a shutdown or deadline."""
     if view is None:
         return
     if not view.finished:

@@ -97,12 +97,15 @@ def advance(workflow: Json, pods: Mapping[str, PodView], now: datetime, lookup: 
 
 
 def _stored_spec(workflow: Json, lookup: Lookup) -> Json:
-    """Return the workflow's effective spec, which is computed on the first call and stored in its status."""
+    """Return the workflow's spec merged with that of its WorkflowTemplate, if it refers to one.
+
+    The merged spec is computed on the first call and stored in the workflow's status.
+    """
     status, spec = workflow["status"], workflow.get("spec") or {}
     if "storedWorkflowTemplateSpec" not in status:
         status["storedWorkflowTemplateSpec"] = execution_spec(workflow, lookup)
     stored: Json = {key: value for key, value in status["storedWorkflowTemplateSpec"].items()}
-    # These fields can be edited while the workflow runs, so read them from the Workflow instead of the stored spec.
+    # Use the current `shutdown`, `suspend` and `activeDeadlineSeconds`, because users can edit them during a run.
     for field_name in ("shutdown", "suspend", "activeDeadlineSeconds"):
         if field_name in spec:
             stored[field_name] = spec[field_name]
@@ -123,7 +126,7 @@ def _label(workflow: Json, spec: Json, variables: Mapping[str, object]) -> None:
 def _operate(run: Run) -> None:
     status = run.status
     # The `Terminate` strategy fails a workflow that is still waiting for a lock, but `Stop` does not.
-    # Argo distinguishes `Terminate` from `Stop` in the same way, in `releaseLocksForPendingShuttingdownWfs`.
+    # Argo also fails a waiting workflow only on `Terminate` (see `releaseLocksForPendingShuttingdownWfs`).
     started = "startedAt" in status
     if not started and run.shutdown and run.shutdown != "Stop":
         _end(run.workflow, "Failed", f"Stopped with strategy '{run.shutdown}'", run.now)
@@ -278,7 +281,7 @@ def _end(workflow: Json, phase: str, message: str, now: datetime) -> None:
 
 
 def _holders(workflow: Json) -> list[str]:
-    """Return the names under which the workflow and its nodes can hold locks."""
+    """Return the names that identify the workflow and its nodes as holders in the lock table."""
     workflow_key = f"{workflow['metadata']['namespace']}/{workflow['metadata']['name']}"
     nodes = (workflow.get("status") or {}).get("nodes") or {}
     return [workflow_key] + [f"{workflow_key}/{key}" for key, node in nodes.items() if "synchronizationStatus" in node]

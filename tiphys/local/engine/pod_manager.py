@@ -30,7 +30,7 @@ class PodManager:
     """Performs all pod operations for the engine."""
 
     def __init__(self, kube: Kube, settings: Settings, changed: Callable[[Key], None]) -> None:
-        """Create the manager. `changed` is called with a workflow's key whenever one of its pods changes."""
+        """Create the pod manager. `changed` is called with a workflow's key whenever one of its pods changes."""
         self.kube, self.settings = kube, settings
         self.informer = Informer(kube, "pods", labels=WORKFLOW_LABEL)
         self._changed = changed

@@ -66,7 +66,7 @@ class Run:
         """
         status = workflow.get("status") or {}
         copied = {key: value for key, value in status.items() if key != "storedWorkflowTemplateSpec"}
-        # Copy by encoding and decoding JSON, which is several times faster than `copy.deepcopy`.
+        # Copy the metadata and status with a JSON round trip, which is several times faster than `copy.deepcopy`.
         metadata, copied = json.loads(json.dumps([workflow["metadata"], copied]))
         if "storedWorkflowTemplateSpec" in status:
             copied["storedWorkflowTemplateSpec"] = status["storedWorkflowTemplateSpec"]
@@ -153,7 +153,10 @@ class Run:
         return [self.nodes[key] for key in node.get("children") or [] if key in self.nodes]
 
     def outbound(self, node: Json) -> list[Json]:
-        """Return the outbound (final) nodes of `node`, which become the parents of the next step group."""
+        """Return the last nodes to run within `node`, which Argo calls its outbound nodes.
+
+        They become the parents of the next step group.
+        """
         if node["type"] in ("Pod", "Skipped", "Suspend"):
             return [node]
         if node["type"] == "Retry":
@@ -169,7 +172,7 @@ class Run:
         return bool(node["name"] == exit_name or node["name"].startswith((f"{exit_name}[", f"{exit_name}(")))
 
     def export(self, node: Json) -> None:
-        """Copy the node's outputs that have a globalName to the workflow's outputs."""
+        """Copy each output of `node` that has a `globalName` to the workflow's outputs."""
         for part in ("parameters", "artifacts"):
             for item in (node.get("outputs") or {}).get(part) or []:
                 if not item.get("globalName") or (part == "parameters" and "value" not in item):

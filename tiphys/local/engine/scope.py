@@ -203,7 +203,7 @@ def bind(template: Json, arguments: Json, variables: Mapping[str, Any], lookup: 
 
 
 def retry_variables(attempts: list[Json]) -> Variables:
-    """Compute the `retries` and ``lastRetry.*`` variables for ``retryStrategy.expression`` from the attempts so far."""
+    """Compute `retries` and ``lastRetry.*`` from the attempts so far, for use in ``retryStrategy.expression``."""
     last = attempts[-1]
     has_ended = fulfilled(last) and last.get("finishedAt") and last.get("startedAt")
     seconds = (parse_time(last["finishedAt"]) - parse_time(last["startedAt"])).total_seconds() if has_ended else 0.0

@@ -69,7 +69,9 @@ def merge_arguments(base: Json | None, overrides: Json | None) -> Json:
 
 
 def parameter_values(spec: Json, submitted: Mapping[str, Any], lookup: Lookup) -> dict[str, tuple[str, bool]]:
-    """Return each workflow parameter's value, with a flag that is true if the value came from the template.
+    """Return a (value, flag) pair for each workflow parameter.
+
+    The flag is true if the value came from the WorkflowTemplate, and false if the caller submitted it.
 
     Raises:
         SpecError: A parameter has no value.

@@ -46,7 +46,7 @@ async def run(home: Path) -> None:
             runner = http.runner(gateway.handle, access_log=None, auto_decompress=False)
             await runner.setup()
             try:
-                # Ignore the EventSource's port, so that several platforms on one machine can use different ports.
+                # Use the platform's webhook port, not the EventSource's, so that several platforms can share a machine.
                 await web.TCPSite(runner, HOST, settings.webhook_port, backlog=1024).start()
                 log.info("gateway-started", extra={"url": f"http://{HOST}:{settings.webhook_port}"})
                 await asyncio.Event().wait()

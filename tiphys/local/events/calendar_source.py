@@ -92,13 +92,13 @@ class CalendarSource:
         """
         calendar, uid = source.calendar, source.source["metadata"]["uid"]
         async with self._writing[uid, source.event]:
-            # Take the lock to wait for any calendar event that is still being stored.
-            # An event that is not in the store yet would look missed and would be emitted a second time.
+            # Read the last event under the write lock, in case an event is still being stored.
+            # Without the lock, an event that is still being stored would appear missed and be emitted twice.
             recorded = self._store.last_calendar_event(uid, source.event)
         times = [datetime.fromtimestamp(recorded.time, UTC)] if recorded is not None else []
         if calendar.config_map and (published := await self._read_last_event_time(source)):
             times.append(published)
-        # If the schedule has changed, start from now instead of catching up on past events.
+        # If the schedule has changed since the last recorded event, start from now and do not emit missed events.
         changed, now = recorded is not None and recorded.moments != calendar.moments, datetime.now(UTC)
         last = max([*times, now]) if changed else calendar.begin(now, max(times, default=None))
         if recorded is None or changed:

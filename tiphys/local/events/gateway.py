@@ -88,8 +88,8 @@ class Gateway:
             return await self._accept(endpoint, event)
         except EventIgnored as ignored:
             if endpoint.is_github or endpoint.metadata.get("may-be-ignored") == "true":
-                # Accept an event that matches no filter, because this webhook's sender routinely sends such events.
-                # For example, GitHub sends pings, and alerting systems send resolved alerts.
+                # Respond with success, because some senders routinely send events that match no filter.
+                # GitHub's pings and resolved alerts are examples of routine events that match no filter.
                 return {"ignored": ignored.reason}
             raise HttpProblem(400, ignored.reason) from ignored
 

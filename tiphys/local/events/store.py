@@ -200,7 +200,7 @@ class Store:
         await asyncio.shield(self._write())
 
     async def refused(self, identity: int) -> None:
-        """Delete the record of a Workflow that could not be created, so that its name can be used again."""
+        """Delete the stored row of a Workflow that could not be created, so that its name can be used again."""
         self._forgotten.append(identity)
         await asyncio.shield(self._write())
 

@@ -138,7 +138,7 @@ def _resource(sensor: Object, template: Object, event: Object) -> Object:
             ) from error
     meta = resource["metadata"]
     if not meta.get("name"):
-        # Remove an empty name, which the API server would also treat as unset.
+        # Treat an empty `metadata.name` as unset, as the API server does.
         meta.pop("name", None)
     meta.setdefault("namespace", sensor["metadata"]["namespace"])
     labels = {

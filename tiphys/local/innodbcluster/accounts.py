@@ -37,7 +37,7 @@ def root_account(secret: dict[str, str]) -> Account:
 def _with_password(account: Account) -> list[Statement]:
     return [
         ("CREATE USER IF NOT EXISTS %s@%s IDENTIFIED BY %s", (account.user, account.host, account.password)),
-        # Reset the password too, because the account may already exist in data left by an earlier cluster.
+        # Set the password again, because the account may be left over from an earlier cluster with another password.
         ("ALTER USER %s@%s IDENTIFIED BY %s", (account.user, account.host, account.password)),
     ]
 
