@@ -94,7 +94,7 @@ def built() -> Iterator[tuple[str, str, dict[str, Any]]]:
 
 @dataclass
 class Rendering:
-    """The rendered files of a base folder, of its sibling overlays and of the Helm chart.
+    """The rendered files of the Kustomize base, the overlays and the Helm chart.
 
     Attributes:
         files: File contents by path, relative to `base`.

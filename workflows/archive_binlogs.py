@@ -18,7 +18,7 @@ with the parameters in the cluster's annotation `tiphys.dev/archive-binlogs`, su
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. It runs indefinitely, so it uses neither the cluster's mutex nor a concurrency slot."""
+    """Return the `archive-binlogs` template. Its runs never end, so they take no cluster mutex or concurrency slot."""
     with runbook(
         "archive-binlogs",
         title="Archive binlogs",

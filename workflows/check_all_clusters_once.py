@@ -20,7 +20,10 @@ _CLUSTERS = metrics.output("cluster-metrics")
 
 
 class _SuspendWithMetrics(Suspend):
-    """A suspend template that renders its metrics. Hera 7 accepts metrics on a suspend template but omits them."""
+    """A suspend template that includes its metrics in the rendered manifest.
+
+    Hera 7 accepts metrics on a suspend template but does not render them.
+    """
 
     def _build_template(self) -> Template:
         return super()._build_template().model_copy(update={"metrics": self._build_metrics()})

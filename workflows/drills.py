@@ -96,13 +96,13 @@ def drill_template(
             measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
             call(drill_report, report, artifacts={MEASUREMENT: measured})
         with Steps(name="afterwards"):
-            # Continue if the undo step fails. In a stopped run, an inherited `retryStrategy` makes it fail.
-            # The report step runs after the undo step, which gives the measuring pod time to save its results.
+            # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
+            # Run the undo step before the report step, so that the measuring pod has time to save its results.
             undo_step = call(drill_undo, undo, when="{{workflow.parameters.dry-run}} != true")
             undo_step.continue_on = ContinueOn(failed=True, error=True)
             # Run the fallback report step after every failure. It does nothing if the run already has a report.
-            # The `when` condition could detect an existing report only by reading `workflow.failures`, which is risky.
-            # If Argo failed to evaluate a condition on `workflow.failures`, it would skip the undo step too.
+            # Detecting an existing report in the `when` condition would require reading `workflow.failures`.
+            # Reading `workflow.failures` is risky, because an evaluation error would make Argo skip the undo step.
             call(drill_late_report, late_report, when=AFTER_FAILURE)
             # If the drill succeeded but the undo step failed, repeat the undo step. If it fails again, the run fails.
             call(drill_undo, undo, name="drill-undo-again", when=_SUCCEEDED_WITHOUT_UNDO)

@@ -14,7 +14,10 @@ from workflows.overrides import AFTER_FAILURE
 from workflows.pack import WORTH_A_RETRY, call, container, runbook, workflow_parameters
 
 APPROVED = "approved"
-"""Step option that records that the run was approved. It is not a workflow parameter, so callers cannot set it."""
+"""Name of the step option that says whether a game day was approved.
+
+It is not a workflow parameter, so a user who submits a run cannot set it.
+"""
 
 DESCRIPTION = """\
 Runs several drills on a cluster in sequence. Each drill is a separate run (`failover-drill` or `node-drain-drill`) with
@@ -28,7 +31,7 @@ to the cluster.
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. It has its own mutex, because the drills that it starts take the cluster's mutex."""
+    """Return the `game-day` template. It uses a separate mutex, because its drills need the cluster's mutex."""
     commands = [game_day_preflight, game_day_run, game_day_report, game_day_stop, game_day_late_report]
     with runbook(
         "game-day",
@@ -43,7 +46,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         preflight = container(game_day_preflight, timeout="5m")
         run = container(game_day_run, s3=True)
-        # Allow many retries, because the game day's own node drains may evict this pod, even hours after it started.
+        # Allow many retries, because a game day drains nodes and may evict its own pod, even after several hours.
         run.retry_strategy = RetryStrategy(
             limit=IntOrString(root="20"),
             expression=WORTH_A_RETRY,
@@ -58,14 +61,14 @@ def build() -> WorkflowTemplate:
             call(game_day_run, run, values={APPROVED: f"{{{{inputs.parameters.{APPROVED}}}}}"})
             call(game_day_report, report)
         with Steps(name="afterwards"):
-            # Skip the stop and report steps after a success, because no drill is still running and a report exists.
+            # Skip the stop and report steps after a success, because all drills have ended and the report exists.
             call(game_day_stop, stop, when=AFTER_FAILURE)
             call(game_day_late_report, late_report, when=AFTER_FAILURE)
         preflight_outputs = "{{steps.game-day-preflight.outputs.parameters"
         with Steps(name="game-day"):
             call(game_day_preflight, preflight)
             Step(name="approval", template=approval.name, when=f"{preflight_outputs}.needs-approval}}}} == true")
-            # A run that needs approval gets here only once it is approved, so `approved` equals `needs-approval`.
+            # `approved` can copy `needs-approval`, because a run that needs approval stops until it is approved.
             approved = Parameter(name=APPROVED, value=f"{preflight_outputs}.needs-approval}}}}")
             Step(name="drills", template=drills.name, arguments=[approved], when=f"{preflight_outputs}.go}}}} == true")
     return template

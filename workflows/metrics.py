@@ -46,7 +46,7 @@ _STARTED_BY = {
     "start-for-clusters": "{{workflow.parameters.template}}",
     "start-game-days": "game-day",
 }
-"""Value of the `runbook` label for each template that a schedule runs."""
+"""Value of the `runbook` metric label for each template that a CronWorkflow runs."""
 
 _FAULTS = {"failover-drill": "{{workflow.parameters.fault}}", "node-drain-drill": "drain-node"}
 _LABELS = {
@@ -108,7 +108,7 @@ def _result_gauge(name: str, help: str, result: str, *runbooks: str, **more: obj
 def _health_gauge(name: str, help: str, key: str, **more: object) -> Metric:
     """Return a gauge for the `check-cluster` output `key`.
 
-    The hourly check of all clusters emits the same gauge, with the value from its `cluster-metrics` output.
+    The hourly check of all clusters emits the same gauge, but reads the value from the `cluster-metrics` output.
     """
     return _result_gauge(name, help, key, *CHECKS, key=key, **more)
 
@@ -133,7 +133,7 @@ _START_TIME = f"{output('seconds')} == '' ? '' : string(now().Unix() - int(float
 
 
 def _backup(name: str, help: str, value: str) -> tuple[Metric, Metric]:
-    """Return a metric about full backups, once for the `backup` template and once for `upgrade-cluster`."""
+    """Return two definitions of a full-backup metric, for the `backup` and `upgrade-cluster` templates."""
     has_backup = f"{output('bytes')} != '' && {output('seconds')} != ''"
     return (
         Metric(name, help, value, f"{has_backup} && {_IS_UNFILTERED}", ("backup",)),
@@ -248,8 +248,8 @@ METRICS = (
     _cluster_gauge(
         "tiphys_cluster_created_timestamp_seconds", "Creation time of the cluster, as a Unix timestamp.", "created"
     ),
-    # A `check-cluster` run reports its end time, not its start time, as the time when it last saw the cluster.
-    # If an hourly check began during the run, the run's earlier start time would make the cluster look deleted.
+    # A `check-cluster` run reports its end time, not its start time, in this "last seen" metric.
+    # A cluster counts as deleted if it was last seen before the latest hourly check, which may begin during the run.
     Metric(
         "tiphys_cluster_seen_timestamp_seconds",
         "Time at which a check last found the cluster or its declaration, as a Unix timestamp.",
@@ -296,14 +296,17 @@ def of(runbook: str) -> list[Counter | Gauge]:
 
 
 def of_schedule(name: str) -> list[Counter | Gauge]:
-    """Return the namespace-wide metrics of a schedule's template. For the hourly check, use `of_hourly_check`."""
+    """Return the namespace-wide metrics of a template that runs on a schedule.
+
+    For the hourly health check, use `of_hourly_check` instead.
+    """
     return [_to_hera(each, name) for each in METRICS if name in each.runbooks and name != HOURLY_CHECK]
 
 
 def of_checked_cluster() -> list[Gauge]:
     """Return the gauges that the hourly check emits for each cluster.
 
-    The gauges take their values from the template's input parameters.
+    The gauges take their values from the input parameters of the template that emits them.
     """
     known = {**_LABELS, "cluster": "{{inputs.parameters.cluster}}"}
     return [
@@ -311,7 +314,7 @@ def of_checked_cluster() -> list[Gauge]:
             name=each.name,
             help=each.emitted_help,
             labels=[MetricLabel(key=key, value={**known, **each.fixed}[key]) for key in each.all_labels],
-            # Emit the health gauges (see `_health_gauge`) only if the cluster could be checked.
+            # Emit a health gauge (see `_health_gauge`) only if the hourly check was able to check this cluster.
             when="{{inputs.parameters.checked}} == 1" if each.value == output(each.key) else None,
             realtime=False,
             value=f"{{{{inputs.parameters.{each.key}}}}}",
@@ -322,7 +325,7 @@ def of_checked_cluster() -> list[Gauge]:
 
 
 def of_hourly_check() -> list[Counter | Gauge]:
-    """Return the metrics of the hourly check's exit handler. Argo emits them after the gauges of all clusters."""
+    """Return the metrics of the hourly check's exit handler. Argo emits them after the per-cluster gauges."""
     return [_to_hera(each, HOURLY_CHECK) for each in METRICS if each.runbooks == (HOURLY_CHECK,)]
 
 

@@ -22,7 +22,7 @@ stays cordoned.
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its measuring pod never runs on the drained node."""
+    """Return the `node-drain-drill` template. The pod that measures downtime never runs on the drained node."""
     return drill_template(
         "node-drain-drill",
         drain_preflight,

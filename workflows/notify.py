@@ -41,7 +41,7 @@ controller's default.
 
 HAS_FAILED = "workflow.status == 'Failed' || workflow.status == 'Error'"
 
-# Use only variables that are always defined, because Argo fails a run if its hook expression cannot be evaluated.
+# This hook expression uses only variables that always exist, because Argo fails the run if it cannot be evaluated.
 _IS_AUTOMATIC_REPORT = (
     "workflow.status == 'Succeeded' && "
     f"""workflow.labels.json matches '"{TRIGGER_LABEL}":"({"|".join(INCIDENT_TRIGGERS)})"'"""
@@ -52,16 +52,16 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
     """Make the WorkflowTemplate `name` send a notification when a run fails or waits for approval.
 
     Args:
-        container: :func:`workflows.pack.container`. It is a parameter because that module imports this one.
+        container: :func:`workflows.pack.container`. It is passed in to avoid a circular import.
     """
-    # Remove any existing `notify` template, which Hera adds automatically if it is built inside the `with` block.
+    # Drop any existing `notify` template. Hera automatically adds every template that is built in a `with` block.
     templates = [template for template in spec.templates or [] if template.name != NOTIFY]
     if name == TEST_TEMPLATE or not templates:
         return
     forms = {template.name for template in templates if template.suspend and template.outputs}
     for template in templates:
         for group in template.steps or []:
-            # Send no notification for an approval step with a `when` condition, because the run may skip that step.
+            # Notify only for unconditional approval steps, because the run may skip a step with a `when` condition.
             if any(step.template in forms and not step.when for step in group.root):
                 group.root.append(_step())
     handler = next((template for template in templates if template.name == spec.on_exit), None)
@@ -72,7 +72,7 @@ def add_notifications(name: str, spec: WorkflowSpec, container: Callable[..., Co
         spec.on_exit = HOOK
     else:
         # Wrap the container in a steps template, so that an error in the notification does not affect the run.
-        # Argo propagates an error to the run from a hook's top-level template, but not from a step nested in it.
+        # An error in a hook's top-level template affects the run, but an error in a nested step does not.
         templates.append(Template(name=HOOK, steps=[ParallelSteps(root=[_step()])]))
         expression = f"{HAS_FAILED} || ({_IS_AUTOMATIC_REPORT})" if name == INCIDENT_TEMPLATE else HAS_FAILED
         spec.hooks = {**(spec.hooks or {}), "notify": LifecycleHook(template=HOOK, expression=expression)}

@@ -11,7 +11,10 @@ from workflows.pack import container, runbook
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its pod has the same account and labels as the pods that send real messages."""
+    """Return the `notify-test` template.
+
+    Its pod has the same service account and labels as the pods that send real notifications.
+    """
     with runbook(
         TEST_TEMPLATE,
         title="Test notifications",

@@ -27,14 +27,14 @@ AFTER_FAILURE = "{{workflow.status}} != Succeeded"
 """The `when` condition for an exit handler step that runs only after a failure."""
 
 ARTIFACTS_LABEL = "tiphys.dev/artifacts"
-"""Label that installers use to select the templates that need an artifact repository."""
+"""Label on the templates that need an artifact repository. Installers can select templates by this label."""
 
 
 class IndependentTemplate(WorkflowTemplate):
     """A WorkflowTemplate whose retries and deadlines do not depend on the controller's defaults."""
 
     def extend(self, spec: WorkflowSpec) -> None:
-        """Let a subclass add templates to `spec`. `build` calls this before it sets explicit retries and deadlines."""
+        """Hook for subclasses to add templates to `spec`. `build` calls it before setting retries and deadlines."""
 
     def build(self) -> WorkflowTemplateModel:
         """Return the Hera model, with explicit values in the fields that must not inherit the controller's defaults."""
@@ -62,7 +62,7 @@ def _override_defaults(spec: WorkflowSpec) -> None:
         elif template.name == spec.on_exit:
             _protect_exit_handler(template)
         elif template.steps or template.dag:
-            # Override any inherited retry strategy, which would repeat all of the steps, including a fault injection.
+            # Override any inherited retry strategy. It would repeat all of the steps, even one that injects a fault.
             template.retry_strategy = _complete(template.retry_strategy)
 
 
@@ -79,12 +79,12 @@ def _complete(strategy: RetryStrategy | None) -> RetryStrategy:
 
 
 def _protect_exit_handler(handler: Template) -> None:
-    """Make the exit handler ignore failures of its `AFTER_FAILURE` steps, so that an inherited retry never repeats it.
+    """Ignore failures of the exit handler's `AFTER_FAILURE` steps, so that Argo never retries the handler.
 
-    Retries cannot be disabled with a `retryStrategy` on the handler, even one with a limit of 0. Argo recognizes an
-    exit handler's steps by a parent node whose name ends in ``.onExit`` (`IsPartOfExitHandler`). With a
-    `retryStrategy`, the parent is named ``.onExit(0)``, so Argo treats them as ordinary steps. It marks them as failed
-    after a Stop, and does not start them after a deadline.
+    The handler may inherit retries from the controller. Setting a `retryStrategy` with a limit of 0 is not an option,
+    because Argo would rename the handler's node from ``.onExit`` to ``.onExit(0)``. Argo would then no longer recognize
+    the handler's steps (`IsPartOfExitHandler`). It would mark them as failed after a Stop, and would not start them
+    after a deadline.
     """
     for group in handler.steps or []:
         for step in group.root:

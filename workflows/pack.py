@@ -47,7 +47,10 @@ ARTIFACT_FOLDER = "runs/{{workflow.name}}/{{workflow.uid}}"
 """Folder in the bucket for a run's artifacts. It includes the run's UID, because run names can be reused."""
 
 REPORT_FOLDER = "{{=trimPrefix(trim(trim(inputs.parameters['s3-prefix']), '/') + '/', '/')}}" + ARTIFACT_FOLDER
-"""`ARTIFACT_FOLDER` prefixed with the ``s3-prefix`` setting. Only steps with output artifacts receive that setting."""
+"""`ARTIFACT_FOLDER` with the ``s3-prefix`` setting prepended.
+
+It can be used only in steps with output artifacts, because other steps do not receive that setting.
+"""
 
 WORTH_A_RETRY = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'"
 """Default retry condition. All steps that use it are idempotent.
@@ -148,7 +151,7 @@ def container(
 def prefix_input() -> Parameter:
     """Return the `s3-prefix` input parameter, which a template needs in order to use `REPORT_FOLDER`.
 
-    Argo uses the default if the key is absent, and also if the ConfigMap lacks the label
+    The value comes from a ConfigMap. Argo uses the default if the key is absent, or if the ConfigMap lacks the label
     ``workflows.argoproj.io/configmap-type: Parameter`` (`substituteAndGetConfigMapValue` in workflow/common/util.go).
     """
     selector = ConfigMapKeySelector(name=s3_settings.CONFIG_MAP, key="s3-prefix")
@@ -255,9 +258,10 @@ def workflow_parameters(commands: Iterable[StepCommand]) -> list[ParameterModel]
 
 
 def titled(title: str, parameters: Iterable[str]) -> WorkflowMetadata | None:
-    """Return metadata that gives each run a title made of `title` and the run's `cluster` and `fault` parameters.
+    """Return workflow metadata that sets each run's title in the Argo UI.
 
-    Return None if the template has neither parameter.
+    The title is `title` followed by the values of the `cluster` and `fault` parameters. Return None if the template
+    has neither parameter.
     """
     shown = [f"{{{{workflow.parameters.{each}}}}}" for each in ("cluster", "fault") if each in set(parameters)]
     return WorkflowMetadata(annotations={TITLE: f"{title}: {', '.join(shown)}"}) if shown else None

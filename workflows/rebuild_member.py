@@ -21,7 +21,7 @@ needs an approval. `dry-run` shows the plan.
 """
 
 PLANNED = ("claim-uid", "errant-gtids")
-"""Preflight outputs that identify the data to discard. The rebuild step receives them, and discards nothing else."""
+"""Names of the preflight outputs that identify the data to discard. The rebuild step discards only that data."""
 
 
 def _planned(name: str) -> str:
@@ -29,7 +29,7 @@ def _planned(name: str) -> str:
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler releases the cluster lock after a failure."""
+    """Return the `rebuild-member` template. Its exit handler releases the cluster lock after a failure."""
     parameters = workflow_parameters([rebuild_preflight, rebuild_member])
     with runbook(
         "rebuild-member",
@@ -46,7 +46,7 @@ def build() -> WorkflowTemplate:
         undo = container(drill_undo, timeout="5m")
         approval = approval_of("Delete this member's volume, as the output `plan` describes?")
         with Steps(name="afterwards"):
-            # A rebuild writes no test rows, so skip cleaning up the table `tiphys.ledger`.
+            # Skip cleaning up the test-write table `tiphys.ledger`, because a rebuild does not write to it.
             call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
         with Steps(name="rebuild"):
             call(rebuild_preflight, preflight)

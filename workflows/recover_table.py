@@ -25,7 +25,7 @@ def _planned(name: str) -> str:
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler removes the scratch cluster and the temporary dump."""
+    """Return the `recover-table` template. Its exit handler removes the scratch cluster and the temporary dump."""
     with runbook(
         "recover-table",
         title="Recover tables",
@@ -34,8 +34,8 @@ def build() -> WorkflowTemplate:
         parameters=workflow_parameters([recover_preflight]),
         entrypoint="recover",
         on_exit="afterwards",
-        # Use a separate mutex, so that a recovery does not queue behind a backup.
-        # Only the final table swap needs exclusive access, and the step takes the cluster lock for that swap.
+        # Do not take the cluster's mutex, so that a recovery does not queue behind a backup.
+        # Only the final table swap needs exclusive access, so the recovery step locks the cluster just for the swap.
         mutex="recover-{{workflow.parameters.cluster}}",
         service_account="tiphys-verifications",
     ) as template:

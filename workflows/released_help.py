@@ -1,4 +1,4 @@
-"""The help texts with which metrics were released. The templates must keep emitting exactly these.
+"""The help text of each metric as it was first released. The templates must keep emitting these texts unchanged.
 
 Argo's controller remembers the first help text of each metric until it restarts, and rejects the metric from any run
 that has a different one (`matchExistingMetric` in workflow/metrics/metrics_custom.go). A reworded text would freeze the

@@ -37,7 +37,10 @@ CLONE = CREATE + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physic
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. If `create` is set, a run first deploys a cluster with the backup's version and settings."""
+    """Return the `restore` template.
+
+    If `create` is set, a run deploys a cluster with the backup's version and settings before it restores the data.
+    """
     with runbook(
         "restore",
         title="Restore a backup",
@@ -57,7 +60,7 @@ def build() -> WorkflowTemplate:
     ) as template:
         find_container = container(
             find_backup, s3=True, backup_key=True, size=READING
-        )  # The step may need extra memory to analyze the binlog archive.
+        )  # `find_backup` may need extra memory to analyze the binlog archive.
         clone_container = container(clone_backup, s3=True, backup_key=True, size=MOVING)
         clone_container.service_account_name = "tiphys-clones"
         copy_container = container(create_copy, s3=True, backup_key=True, size=READING)

@@ -23,7 +23,7 @@ In a cluster of one or two servers, a restart needs `allow-outage`.
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler releases the cluster lock."""
+    """Return the `rolling-restart` template. Its exit handler releases the cluster lock."""
     with runbook(
         "rolling-restart",
         title="Rolling restart",

@@ -19,7 +19,7 @@ active. `dry-run` only shows the plan.
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler releases the cluster lock after a failure."""
+    """Return the `scale-cluster` template. Its exit handler releases the cluster lock after a failure."""
     with runbook(
         "scale-cluster",
         title="Scale cluster",
@@ -31,6 +31,7 @@ def build() -> WorkflowTemplate:
         container(scale_cluster)
         undo = container(drill_undo, timeout="5m")
         with Steps(name="afterwards"):
-            # Scaling writes no test rows, so skip cleaning up `tiphys.ledger`. That cleanup would wait for a primary.
+            # Skip cleaning up the test-write table `tiphys.ledger`, because scaling does not write to it.
+            # Cleaning up `tiphys.ledger` would also mean waiting for a primary.
             call(drill_undo, undo, when=AFTER_FAILURE, values={"keep-ledger": "true"})
     return template

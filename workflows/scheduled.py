@@ -60,7 +60,7 @@ def for_clusters(
         timezone="UTC",
         concurrency_policy="Forbid",
         # After a controller outage, start a missed run up to three hours late.
-        # A late start cannot give a cluster two runs on one day, because run names include the date.
+        # A late start cannot run the template twice in one day for a cluster, because run names include the date.
         starting_deadline_seconds=3 * 3600,
         successful_jobs_history_limit=3,
         failed_jobs_history_limit=5,

@@ -52,7 +52,7 @@ CONFINED: dict[str, Any] = {
     ),
     "volumes": [Volume(name=SCRATCH_VOLUME, empty_dir=EmptyDirVolumeSource())],
 }
-"""Arguments for every WorkflowTemplate and CronWorkflow that uses :func:`workflows.pack.container`."""
+"""Keyword arguments required by every WorkflowTemplate and CronWorkflow that uses :func:`workflows.pack.container`."""
 
 
 def events_pod(account: str | None = None, environment: Mapping[str, str] | None = None) -> dict[str, Any]:

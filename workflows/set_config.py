@@ -22,7 +22,7 @@ In a cluster of one or two servers, a restart needs `allow-outage`.
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler rolls back an interrupted change.
+    """Return the `set-config` template. Its exit handler rolls back an interrupted change.
 
     The template must edit the cluster's ConfigMap. A Role cannot match names by pattern, so that permission covers
     every ConfigMap in the namespace. The template therefore has its own service account.

@@ -26,10 +26,10 @@ MUTEX = "cluster-{{workflow.parameters.cluster}}"
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. A run holds the cluster's mutex only while it switches the mode.
+    """Return the `set-topology` template. A run holds the cluster's mutex only while it switches the mode.
 
-    Runs that are submitted later, while the cluster is in multi-primary mode, therefore fail immediately instead of
-    waiting for the mutex.
+    The mutex is free while the cluster stays in multi-primary mode. A runbook that does not support that mode
+    therefore fails immediately instead of waiting for the mutex.
     """
     with runbook(
         "set-topology",

@@ -27,7 +27,7 @@ SKIP = Parameter(
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Webhooks cannot start it, because it has no parameter that selects a cluster."""
+    """Return the `start-game-days` template. Webhooks cannot start it, because it has no `cluster` parameter."""
     with runbook(
         "start-game-days",
         title="Start game days",

@@ -22,7 +22,7 @@ be chosen, and why.
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler releases the cluster lock after a failure."""
+    """Return the `switch-primary` template. Its exit handler releases the cluster lock after a failure."""
     with runbook(
         "switch-primary",
         title="Switch primary",

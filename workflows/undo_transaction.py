@@ -26,7 +26,10 @@ def _planned(name: str) -> str:
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. After a failure, its exit handler releases the cluster lock and drops the work tables."""
+    """Return the `undo-transaction` template.
+
+    After a failure, its exit handler releases the cluster lock and drops the work tables.
+    """
     with runbook(
         "undo-transaction",
         title="Undo transactions",

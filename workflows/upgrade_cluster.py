@@ -28,7 +28,7 @@ NEEDS_BACKUP = "{{steps.check-upgrade.outputs.parameters.needs-backup}} == true"
 
 
 def build() -> WorkflowTemplate:
-    """Return the template, which runs the checks, a backup if needed, and the upgrade.
+    """Return the `upgrade-cluster` template, which runs pre-upgrade checks, a backup if needed, and the upgrade.
 
     Its exit handler rolls back a failed upgrade.
     """

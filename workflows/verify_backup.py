@@ -32,7 +32,10 @@ verdict is PASS, FAIL, INVALID or ABORTED; the report is HTML, JSON and JUnit XM
 
 
 def build() -> WorkflowTemplate:
-    """Return the template. Its exit handler deletes the scratch cluster, and writes a report if the run failed."""
+    """Return the `verify-backup` template.
+
+    Its exit handler deletes the scratch cluster, and writes a report if the run failed.
+    """
     with runbook(
         "verify-backup",
         title="Verify a backup",
@@ -40,7 +43,7 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([verify_prepare]),
         on_exit="afterwards",
-        # Use a separate mutex, because a verification does not change the cluster and need not block other runbooks.
+        # Do not take the cluster's mutex, because a verification changes nothing and need not block other runbooks.
         # Verifications of one cluster still run one at a time, because they would slow each other down.
         mutex="verify-{{workflow.parameters.cluster}}",
         service_account="tiphys-verifications",
@@ -69,7 +72,7 @@ def build() -> WorkflowTemplate:
         with Steps(name="afterwards") as afterwards, afterwards.parallel():
             cluster = Parameter(name="cluster", value="{{workflow.parameters.cluster}}")
             Step(name="verify-remove", template=remove.name, arguments=[cluster])
-            # Write a report here only after a failure, because a successful run already has one.
+            # Run the fallback report step only after a failure, because a successful run already has a report.
             Step(name="verify-late-report", template=late_report.name, when="{{workflow.status}} != Succeeded")
         with Steps(name="verify-backup"):
             prepare_arguments = [

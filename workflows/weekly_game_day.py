@@ -13,7 +13,8 @@ from workflows.start_game_days import SKIP
 def build() -> CronWorkflow:
     """Return the CronWorkflow.
 
-    It starts nothing if the calendar EventSource is installed, because the calendar may use a different day.
+    It starts nothing if the calendar EventSource is installed. That EventSource starts the game days itself, possibly
+    on a different weekday.
     """
     calendar = ConfigMapKeySelector(name="tiphys-calendar", key="starts-game-days")
     skip = Parameter(name=SKIP.name, value_from=ValueFrom(config_map_key_ref=calendar, default="false"))

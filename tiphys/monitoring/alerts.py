@@ -52,7 +52,8 @@ def _schedules(**matchers: str) -> str:
 def _overdue(last: str, seconds: int, installed: str) -> str:
     """Return a query for the namespaces in which the timestamp metric `last` is more than `seconds` old.
 
-    `installed` is a query for the namespaces that should report `last`. Any of them that lacks the metric also matches.
+    `installed` is a query for the namespaces that should report `last`. If one of them lacks the metric, it is included
+    in the result too.
     """
     return f"time() - {last} > {seconds} or (({installed}) unless {last})"
 

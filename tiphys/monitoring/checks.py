@@ -23,7 +23,7 @@ def _recent(selector: str) -> str:
 
 
 def last_check(window: str = KEPT, **matchers: str) -> str:
-    """Return a query for the start of each namespace's last hourly check."""
+    """Return a query for the start time of the last hourly health check in each namespace."""
     return by_namespace(f"last_over_time({series('tiphys_check_timestamp_seconds', **matchers)}[{window}])")
 
 
@@ -73,8 +73,8 @@ def backup_age(**matchers: str) -> str:
 def stale_backups() -> str:
     """Return a query for the age of each cluster's newest backup, if that age exceeds the cluster's limit.
 
-    The age and the limit both come from health checks. If no recent check covers the cluster or its namespace, the
-    query compares the age of the last backup run with the default limit instead.
+    The age and the limit normally come from health checks. A fallback applies if neither the cluster nor its namespace
+    was checked recently. The query then compares the age of the last backup run with the default limit.
     """
     by_default = (
         f"time() - {latest(series(_BACKUP_RUN))} > {BACKUP_DUE_HOURS * 3600} "

@@ -101,7 +101,7 @@ class Cluster:
         except (config.ConfigException, OSError, ValueError) as error:
             raise ToolError(f"the kubeconfig {path} cannot be read: {str(error).rstrip('.')}; {hint}") from error
         except (YAMLError, TypeError, AttributeError, KeyError) as error:
-            # The client raises these errors if the file is empty or is not a kubeconfig.
+            # The Kubernetes client raises these errors if the file is empty or is not a kubeconfig.
             raise ToolError(f"{path} is not a valid kubeconfig; {hint}") from error
         selected = where.namespace or (active.get("context") or {}).get("namespace") or NAMESPACE
         self.namespace = safe(selected, "namespace")

@@ -79,7 +79,7 @@ def _short_verification(verification: Verification | None, at: datetime) -> str:
 
 
 def omitted_lines(backups: Sequence[Backup]) -> list[str]:
-    """Return wrapped lines that list, for each backup, the invalid views that it left out."""
+    """Return wrapped lines that list the invalid SQL views that were left out of each backup."""
     lines = [f"{backup.name}: {', '.join(backup.omitted)}" for backup in backups if backup.omitted]
     return [part for line in lines for part in wrap(line, 78, initial_indent="  ", subsequent_indent="    ")]
 
@@ -91,7 +91,7 @@ def unreadable_lines(unreadable: Mapping[str, str]) -> list[str]:
 
 
 def unfinished_lines(catalog: Catalog, unfinished: Sequence[UnfinishedBackup]) -> list[str]:
-    """Return lines that describe each folder without a finished backup."""
+    """Return lines that describe each backup folder that contains no finished backup."""
     lines = []
     for backup in unfinished:
         explanation = (

@@ -39,7 +39,7 @@ LOOK_SECONDS = 0.4
 FAILED = ("Failed", "Error")
 DONE = (*ENDED, "Skipped", "Omitted")
 OUTAGE_SECONDS = 60.0
-"""How long the API server may be unreachable while a run is followed."""
+"""How long to keep following a run while the API server is unreachable."""
 WORDS_LINES = 4
 """Maximum number of lines for a step's message on a terminal."""
 WORDS_CHARACTERS = 400
@@ -137,7 +137,7 @@ class LiveTree:
         self._live.start()
 
     def show(self, workflow: Object, step_messages: StepMessages) -> None:
-        # Leave room for the ^C that Ctrl-C prints. Otherwise the line wraps and stays on the screen.
+        # Leave room for the ^C that Ctrl-C prints. Otherwise the line wraps and is never erased.
         width = self._console.width - len("^C") - 1
         lines = {key: message.text for key, message in step_messages.going.items()}
         self._live.update(Constrain(tree(workflow, lines, width, step_messages.why), width))
@@ -156,7 +156,7 @@ def tree(
     root = Tree(label(Row("", 0, name, phase_of(workflow), message, seconds_of(workflow), "", 1)))
     branches = [root]
     for row in steps:
-        # Hide the entrypoint, and show its steps and the exit handler directly below the heading.
+        # Hide the entrypoint node. Its steps and the exit handler appear directly below the run's heading.
         del branches[max(row.depth, 1) :]
         branch = root if row.depth == 0 and row.name == name else branches[-1].add(label(row))
         if row.depth > 0:
@@ -206,7 +206,7 @@ class ChangeLines:
         )
         run_row = Row("", 0, name, phase_of(workflow), headline, seconds_of(workflow), "", 1, at)
         # Timestamps are in whole seconds, so sort steps with the same timestamp by nesting depth.
-        # This order shows a parent step as starting before its child steps and ending after them.
+        # Sorting by depth shows a parent step as starting before its child steps and ending after them.
         depths = {row.id: -row.depth if row.phase in DONE else row.depth for row in all_steps}
         steps = [row for row in all_steps if row.name != name]
         steps.sort(key=lambda row: (row.at or datetime.now(UTC), depths[row.id]))
@@ -241,7 +241,7 @@ class ChangeLines:
                 # A failing image pull alternates between two messages, so print each pending message only once.
                 return
             self._pending.add((row.id, row.message))
-        # Argo records only the start and the end of a step. For any other state change, show the current time.
+        # Argo records only when a step starts and ends. Use the current time for any other state change.
         at = row.at if row.at and (row.phase in DONE or row.id not in self._states) else datetime.now(UTC)
         self._states[row.id] = state
         after = f" after {format_duration(row.seconds)}" if row.seconds and row.phase in ENDED else ""
@@ -251,7 +251,7 @@ class ChangeLines:
 
 STYLES = {"PASS": "bold green", "FAIL": "bold red", "INVALID": "bold yellow", "ABORTED": "bold yellow"}
 _FOR_PROGRAMS = ("checked-at", "cluster-metrics", "critical-findings")
-"""Run outputs that are not displayed. They repeat the summary in a form meant for metrics and notifications."""
+"""Run outputs that are not displayed, because they only repeat the run's summary for metrics and notifications."""
 
 
 def summary(workflow: Object, *, leave_out: Sequence[str] = ()) -> list[Text]:

@@ -111,7 +111,7 @@ def run_rows(workflows: Sequence[Object], limit: int, now: datetime | None = Non
 
 
 def _template_of(workflow: Object) -> str:
-    """Return the name of the CronWorkflow that started a run, or otherwise the name of the run's template."""
+    """Return the name of the CronWorkflow that started a run. For any other run, return its template's name."""
     reference = (workflow["spec"].get("workflowTemplateRef") or {}).get("name")
     labels = workflow["metadata"].get("labels") or {}
     return str(labels.get("workflows.argoproj.io/cron-workflow") or reference or "")

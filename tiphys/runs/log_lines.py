@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 _STANDARD_FIELDS = ("time", "level", "event", "workflow", "step")
 
-# Log event names, in pairs: the current name of an event, then the name that older step images used for it.
+# Log event names, in pairs: each event's current name, followed by its name in older step images.
 _PROGRESS = ("progress-reported", "progress")
 _FAILURES = ("step-failed", "failed", "step-crashed", "crashed")
 _BLOCKED = ("pod-stuck", "stuck", "eviction-blocked", "held")
@@ -18,13 +18,13 @@ _BLOCKED = ("pod-stuck", "stuck", "eviction-blocked", "held")
 _RETRIES = ("s3-request-retried", "restore-interrupted")
 
 # Argo's executor writes to the step's log too, and marks its own lines with `argo=true`.
-# The executor also prints a failed command's exit status (Argo, cmd/argoexec/commands/root.go and emissary.go).
+# Argo's executor also logs a failed command's exit status (see root.go and emissary.go in cmd/argoexec/commands).
 _EXECUTOR = re.compile(r"time=\S+ level=\w+ msg=.* argo=true( .*)?")
 _EXECUTOR_ENDS = "sub-process exited"
 _EXIT_STATUS = re.compile(r"Error: (exit status \d+|signal: .+)")
 
 # Step images newer than 0.1.0 detect and report a template that is too new for them (see `steps.template_version`).
-# With a newer template, the 0.1.0 image prints only a click usage error, so the CLI adds this explanation.
+# The 0.1.0 image prints only a click usage error if the template is too new, so the CLI adds this explanation.
 _OUTDATED_IMAGE = (
     "The step image is probably older than the template. Use the image of the Tiphys version that the templates were "
     "installed from. If you mirror the image or override its tag, update the mirror or the tag."

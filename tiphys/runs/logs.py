@@ -80,7 +80,7 @@ def _stream(cluster: Cluster, step: str, pod: str, write: Write, *, follow: bool
         except NotFound:
             reason = f"(no log: pod {pod} was deleted)"
         except (ToolError, OSError) as error:
-            # The container has not started, or the connection broke. Try again, skipping the lines already written.
+            # The container has not started, or the connection broke. The retry skips the lines already printed.
             reason = f"(no log: {error})"
         except Exception as error:  # urllib3 errors do not derive from OSError
             reason = f"(the log stream was interrupted: {error})"

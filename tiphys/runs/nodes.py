@@ -65,7 +65,7 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
         for node in shown:
             if (node.get("boundaryID") or "") in parents and node["id"] not in parents:
                 steps.append(_row(workflow, nodes, node, depth, now))
-                # A retried step's attempts are not shown, so list their child steps directly under the step.
+                # Retry attempts have no rows, so the children of an attempt are listed directly under the retried step.
                 add({node["id"], *attempts.intersection(node.get("children") or [])}, depth + 1)
 
     add({""}, 0)

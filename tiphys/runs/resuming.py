@@ -63,7 +63,7 @@ def stop(cluster: Cluster, name: str, shutdown: str) -> str:
         return str(patch["spec"]["shutdown"])
 
     try:
-        # Reread the run after a conflict. If it has started meanwhile, `Stop` must not be replaced with `Terminate`.
+        # Reread the run after a conflict, because it may have started and then needs `Stop`, not `Terminate`.
         return retry_or_raise_conflict(change)
     except Conflict as error:
         raise ToolError(

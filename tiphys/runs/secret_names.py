@@ -7,11 +7,14 @@ from tiphys.runs.api import Cluster
 from tiphys.runs.errors import Forbidden, NotFound
 
 PREFIX = "secrets.tiphys.dev/"
-"""Prefix of the tiphys-settings annotations that record renamed Secrets. The suffix is the default Secret name."""
+"""Prefix of the annotations that record renamed Secrets on the `tiphys-settings` ConfigMap.
+
+The rest of each annotation key is the Secret's default name.
+"""
 
 
 def secret_name(cluster: Cluster, default: str) -> str:
-    """Return the name that the installation uses for the Secret that is normally named `default`."""
+    """Return the actual name of the Secret whose default name is `default`. Helm values may have renamed it."""
     try:
         settings = cluster.call("GET", f"/api/v1/namespaces/{cluster.namespace}/configmaps/{CONFIG_MAP}")
     except (NotFound, Forbidden):

@@ -13,11 +13,11 @@ from tiphys.runs.log_lines import StepMessage, error_in, newest
 from tiphys.runs.nodes import Row, rows
 
 ASK_SECONDS = 2.0
-"""Minimum interval between two reads of the same pod."""
+"""Minimum interval between two reads of the same pod's log or status."""
 LAST_LINES = 100
 """Number of lines to read from the end of a failed step's log.
 
-The number is large because Argo's executor appends a line for each of the step's outputs.
+The number is large because Argo's executor appends one line per step output after the step's error message.
 """
 UNINFORMATIVE = ("", "PodInitializing")
 """Argo's generic messages for a starting pod. Argo keeps showing them even if the first container cannot start."""

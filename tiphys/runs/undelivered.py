@@ -10,7 +10,7 @@ from tiphys.runs.api import ARGO, Cluster
 
 
 def dead_letters(cluster: Cluster, namespace: str = "") -> list[DeadLetter]:
-    """Return the undelivered events (dead letters) that still have no run, oldest first.
+    """Return the records of accepted events that have still not started a run (dead letters), oldest first.
 
     `namespace` defaults to `cluster.namespace`.
     """

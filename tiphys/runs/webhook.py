@@ -32,7 +32,7 @@ class WebhookResponse:
 def read_token(cluster: Cluster, secret: str = _TOKEN_SECRET) -> str:
     """Return the webhook's token.
 
-    It is read from `secret` in the team's namespace or, if it is not there, from the namespace of the shared event bus.
+    It is read from the Secret `secret` in the team's namespace. The fallback is the namespace of the shared event bus.
 
     Raises:
         ToolError: There is no token, or the user may not read it.

@@ -29,7 +29,7 @@ class ClusterSpec:
     Attributes:
         secret_name: Name of the Secret with the root account.
         instances: Number of servers.
-        base_server_id: The server_id of ordinal 0.
+        base_server_id: The server_id of the pod with ordinal 0.
         version: MySQL version, used as the image tag.
         router_version: Router version, if specified separately.
         mycnf: Additional mysqld configuration, applied only at creation.

@@ -38,7 +38,7 @@ class Session:
             SqlError: The connection failed.
         """
         endpoint: dict[str, Any] = {"unix_socket": socket} if socket else {"host": address, "port": 3306}
-        # Over TCP, use `Connection`, which reuses one TLS context instead of reloading the CA certificates each time.
+        # For TCP, use the `Connection` class. It reuses one TLS context, so the CA certificates load only once.
         connect = MySQLConnection if socket else Connection
         self._connection = connect(
             **endpoint,

@@ -79,7 +79,7 @@ class Container:
         self._probes: asyncio.Task[None] | None = None
         self._stopping = asyncio.Event()
         # `_killer` is the task that stops the container after a failed probe.
-        # The probe task cannot stop the container itself, because a stop cancels the probe task.
+        # The probe task cannot stop the container itself, because stopping the container cancels the probe task.
         self._killer: asyncio.Task[None] | None = None
         self.state: dict[str, Any] = {
             "waiting": {"reason": "PodInitializing" if pod["spec"].get("initContainers") else "ContainerCreating"}
@@ -209,7 +209,7 @@ class Container:
         self._view.changed()
 
     async def _discard_unstarted_run(self) -> None:
-        """Discard the latest recorded container start if the previous kubelet exited before performing it."""
+        """Undo the record of a container start if the previous kubelet exited before it started the container."""
         container_id = self.record.container_id
         if ContainerProcess.began(self._base, container_id):
             return
@@ -348,7 +348,7 @@ class Container:
         """Stop the container after a failed startup or liveness probe. The restart policy then applies."""
         self._view.event("Unhealthy", f"{kind} probe failed: {message}", "Warning")
         if self._stopping.is_set():
-            return False  # The pod is already stopping this container, so the failed probe needs no action.
+            return False  # Ignore the failed probe, because the container is already being stopped.
         self._view.event("Killing", f"Container {self.name} failed {kind.lower()} probe, will be restarted", "Normal")
         probe = self._spec[f"{kind.lower()}Probe"]
         grace = probe.get("terminationGracePeriodSeconds")

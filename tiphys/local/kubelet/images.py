@@ -86,7 +86,7 @@ def launch(
             )
         return Launch(resolved["command"] + resolved["args"])
     if image.startswith(MYSQL):
-        # Import this module lazily, because only pods with MySQL images need it.
+        # Import `containers.images` lazily, because only pods with MySQL images need it.
         from tiphys.local.containers import images
 
         return images.launch(resolved, dict(pod), dict(mounts), home)

@@ -32,7 +32,7 @@ class Kubelet:
         self._workers: dict[str, PodWorker] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._ended: dict[str, asyncio.Event] = {}
-        # Pods start only after leftover processes are killed, because those may use the same volumes and addresses.
+        # Pods start only after leftover processes are killed, as a leftover could still use a pod's volume or address.
         self._started = False
 
     async def run(self) -> None:

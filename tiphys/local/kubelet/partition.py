@@ -29,8 +29,8 @@ WALK_SECONDS = 0.025
 SETTLED_SECONDS = 1.0
 """Age in seconds after which a process's environment is considered final.
 
-The environment shows which pod a process belongs to. A new process gets its pod's environment only when it calls exec,
-so a younger process that matches no pod is checked again later.
+The environment shows which pod a process belongs to, but a new process gets that environment only when it calls exec.
+If a process below this age matches no pod, it is checked again later.
 """
 HELD = 150
 """Maximum number of socket duplicates that the kubelet keeps per isolated pod. See `_Partition.held_sockets`."""
@@ -103,7 +103,7 @@ class PartitionEnforcer:
             self._requested = dict(addresses)
             self._errors = {uid: error for uid, error in self._errors.items() if uid in addresses}
             keys.update({address: key_of(uid) for uid, address in addresses.items() if address})
-            # Start the thread even with no pod to isolate, because a crashed thread may have left pods isolated.
+            # Start the thread even if no pod needs isolating, to reconnect pods that a crashed thread left isolated.
             if (addresses or self._partitions) and (self._thread is None or not self._thread.is_alive()):
                 self._thread = threading.Thread(target=self._run, name="partition-enforcer", daemon=True)
                 self._thread.start()
@@ -134,7 +134,7 @@ class PartitionEnforcer:
                 count += _unsign_all(pids)
             healed += count
             if not count and not pause:
-                break  # If the first pass found no TCP-MD5 keys to remove, which is usual, skip the other passes.
+                break  # Usually the first pass finds no TCP-MD5 keys to remove, and no further passes are needed.
         return healed
 
     def obstacle(self, uid: str) -> str:
@@ -179,7 +179,7 @@ class PartitionEnforcer:
             for partition in [*self._partitions.values(), *new]:
                 self._scan(partition)
             if new:
-                # Track the new pods even if isolating them failed partway, so that their TCP-MD5 keys can be removed.
+                # Track newly isolated pods even after a partial failure, so that their TCP-MD5 keys are removed later.
                 with self._lock:
                     self._partitions |= {partition.uid: partition for partition in new}
                     self._changed.notify_all()
@@ -188,7 +188,7 @@ class PartitionEnforcer:
                     self._changed.wait(SCAN_SECONDS)
 
     def _find_processes(self, new: list[_Partition]) -> None:
-        """Update the PIDs of the isolated pods, skipping processes that are known to belong to no isolated pod."""
+        """Update the PID list of each isolated pod. Skip processes that were already found to be outside those pods."""
         partitions = {partition.uid: partition for partition in [*self._partitions.values(), *new]}
         if new:
             self._other_pids.clear()
@@ -250,8 +250,8 @@ class PartitionEnforcer:
     def _heal_partition(self, partition: _Partition) -> None:
         """End a pod's isolation by removing the TCP-MD5 keys from its sockets.
 
-        The duplicated sockets in `held_sockets` are processed first. The pod may have closed its own descriptors for
-        those sockets, in which case a scan of its processes would not find them.
+        The keys are removed from the duplicates in `held_sockets` before the pod's processes are scanned. The scan
+        alone would miss any socket that the pod has already closed.
         """
         for connection in partition.held_sockets.values():
             tcp_md5.unsign(connection)

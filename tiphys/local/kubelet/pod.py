@@ -143,7 +143,7 @@ class PodWorker:
     async def _wait_for_stop(self, run_task: asyncio.Task[None], stop_task: asyncio.Task[bool]) -> None:
         """Wait until the containers finish, the pod is asked to stop, or activeDeadlineSeconds expires.
 
-        The engine lowers activeDeadlineSeconds to stop a step while keeping its pod for inspection.
+        The workflow engine lowers activeDeadlineSeconds to stop a step while keeping its pod for inspection.
         """
         while not (run_task.done() or stop_task.done()):
             limit = self._writer.pod["spec"].get("activeDeadlineSeconds")
@@ -230,7 +230,7 @@ class PodWorker:
             except NotFound:
                 self._removed.set()
             except ApiError as error:
-                # A 409 means that the UID has changed, so this pod was deleted and another pod now has its name.
+                # A 409 means a UID mismatch: this pod is already gone, and a new pod has the same name.
                 if error.status == 409:
                     self._removed.set()
                     return

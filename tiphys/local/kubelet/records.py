@@ -78,7 +78,7 @@ class ContainerRecord:
         self.save()
 
     def undo(self) -> None:
-        """Revert `begin`, if the kubelet exited after recording a container start but before performing it."""
+        """Undo `begin`. Call this if the kubelet recorded a start but exited before it started the container."""
         self.restarts -= 1 if self.last else 0
         self.container_id = (self.last or {}).get("containerID", "")
         self.terminated = self.last

@@ -22,7 +22,7 @@ from tiphys.local.process.launch import Launch, main_pid
 from tiphys.local.process.proc_stat import is_running, parse_stat
 
 # This wrapper script (the shim) traps signals, so that it survives a signal sent to the whole process group.
-# The script does not ignore the signals, because the container's program would inherit that setting.
+# The script traps signals instead of ignoring them, because the container's program would inherit an ignored signal.
 # The wrapper script discards its stderr to keep the shell's "Killed" message out of the container log.
 # The program runs in a subshell, because dash would otherwise write "Killed" to the program's stderr.
 # The wrapper script uses only shell builtins, because the container's PATH may not contain the standard tools.
@@ -83,7 +83,7 @@ class ContainerProcess:
 
     @classmethod
     def start(cls, base: Path, container_id: str, launch: Launch) -> ContainerProcess:
-        """Start the process. Its log and state files are named ``<base>.log``, ``<base>.exit`` and so on.
+        """Start the container's process. Its log and state files are named ``<base>.log``, ``<base>.exit`` and so on.
 
         `launch` must contain the complete environment. The previous run's log is renamed to ``<base>.prev.log``.
         """
@@ -188,7 +188,7 @@ class ContainerProcess:
         """Send SIGKILL to all of the container's processes and wait for them to exit."""
         while self._exit_task is not None and not self._exit_task.done():
             if not self.signal(signal.SIGKILL):
-                # The main process was not found. Kill all other processes of the container, except its wrapper script.
+                # The main process was not found, so kill every process in the container except the wrapper script.
                 pids = await asyncio.to_thread(members, self.container_id, self._shim)
                 if not self._exit_task.done():
                     for pid in pids:

@@ -114,7 +114,7 @@ def unsign(connection: socket.socket) -> bool:
     scopes: list[tuple[int, int, bytes]] = [(family, 0, b"") for family in _families(connection)]
     with suppress(OSError):
         # Also remove the key that an accepted connection inherits from its listener.
-        # The inherited key is scoped to the peer's address.
+        # An inherited key applies only to the peer's IP address, so it must be removed for that address.
         host = connection.getpeername()[0]
         ip = host.removeprefix("::ffff:") if "." in host else host
         version, prefix = (socket.AF_INET6, 128) if ":" in ip else (socket.AF_INET, 32)

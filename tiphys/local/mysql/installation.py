@@ -60,7 +60,7 @@ class MySQL:
 
     @property
     def server_options(self) -> list[str]:
-        """Options that mysqld needs to find its own files. They must follow ``--no-defaults``."""
+        """Options that mysqld needs to find its own files. They must come after ``--no-defaults``."""
         options = [
             f"--basedir={self.basedir}",
             f"--plugin-dir={self.plugin_dir}",

@@ -92,7 +92,7 @@ def ensure(progress: Report = silent) -> MySQL:
     progress("waiting for another download", None)
     with locked(cache_folder() / "mysql.lock"):
         try:
-            return find()  # Another process may have finished the download while this one waited for the lock.
+            return find()  # Another process may have finished the download while this process waited for the lock.
         except MySQLUnavailable:
             pass
         try:
@@ -111,7 +111,7 @@ def _fetch(progress: Report) -> None:
     folder = _folder()
     folder.parent.mkdir(parents=True, exist_ok=True)
     # Remove temporary directories left by failed downloads.
-    # No other process can be using these directories, because the caller holds the download lock.
+    # No other process can be using the temporary directories, because the caller holds the download lock.
     for leftover in folder.parent.glob("mysql.part-*"):
         shutil.rmtree(leftover, ignore_errors=True)
     part = Path(tempfile.mkdtemp(dir=folder.parent, prefix="mysql.part-"))

@@ -30,8 +30,8 @@ FOLDER = "TIPHYS_MYSQL_VERSIONS"
 class Choice:
     """The MySQL installation selected for an image tag.
 
-    If the installation's version differs from the tag, `note` is a message that says so in an Event on the pod.
-    Otherwise, `note` is empty.
+    If the installation's version differs from the tag, `note` describes the substitution and is recorded as an Event
+    on the pod. Otherwise, `note` is empty.
     """
 
     mysql: MySQL

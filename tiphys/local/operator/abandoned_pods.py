@@ -19,7 +19,7 @@ class AbandonedPods:
         self._diagnosed: dict[str, str] = {}
 
     def leave_out(self, members: Sequence[Member], diagnosis: Diagnosis) -> list[Member]:
-        """Return `members` without those whose pods were deleted while the cluster status was SPLIT_BRAIN."""
+        """Return `members`, omitting any member whose pod was deleted while the cluster status was SPLIT_BRAIN."""
         deleted = [member.uid for member in members if member.deleting is not None and member.guarded]
         self._diagnosed = {uid: self._diagnosed.get(uid, diagnosis.status) for uid in deleted}
         return [member for member in members if not self._diagnosed.get(member.uid, "").startswith("SPLIT_BRAIN")]

@@ -43,8 +43,8 @@ INVALID_POLL_SECONDS = 10.0
 EXPULSION_POLL_SECONDS = 0.1
 """Reconcile interval while a crashed server is waiting to be expelled.
 
-With MySQL's defaults, the other members try to connect to the server less than a second after they expel it, and then
-not again for 7 s. The interval is short so that the server starts to rejoin in time for the first of these attempts.
+With MySQL's defaults, the other members try to connect to the server within a second of expelling it. Their next
+attempt comes 7 s later. The interval is short so that the server starts to rejoin in time for the first attempt.
 """
 
 
@@ -111,7 +111,7 @@ class ClusterController:
         if not deleting:
             await self._add_finalizers(cluster, pods, members)
             if has_many_primaries(members):
-                # Do not manage a multi-primary group, because MySQL Shell would only report a metadata mismatch for it.
+                # Leave a multi-primary group alone. MySQL Shell would not manage it either, due to a metadata mismatch.
                 return POLL_SECONDS
         diagnosis = diagnose(members, created, deleting)
         primary_unregistered = not deleting and is_blind(diagnosis)

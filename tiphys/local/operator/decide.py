@@ -87,7 +87,7 @@ def decide(members: Sequence[Member], diagnosis: Diagnosis, deleting: bool) -> l
 
 
 def awaits_expulsion(member: Member, diagnosis: Diagnosis) -> bool:
-    """Return whether the group still lists a restarted server. The server cannot rejoin until it is expelled."""
+    """Return whether a restarted server is still listed in the group, and so cannot rejoin until it is expelled."""
     group, view = diagnosis.group, member.view
     if group is None or view is None or view.state != "OFFLINE":
         return False
@@ -106,7 +106,7 @@ def _decide_for_deleted(member: Member, diagnosis: Diagnosis, deleting: bool) ->
     if view is None and member.running and not deleting and member.deleting < STOP_SECONDS / 2:
         return None  # The server did not respond. Wait briefly, in case it has missed only one probe.
     # Delay the shutdown until this member has been removed from the cluster metadata.
-    # The server in the replacement pod will join as a new member.
+    # The replacement pod's server then joins the group as a new member.
     registered = not diagnosis.status or any(item.label == member.name for item in diagnosis.registered)
     if registered and not deleting and member.deleting < STOP_SECONDS:
         return None
@@ -129,7 +129,7 @@ def _decide_for_joining(member: Member, diagnosis: Diagnosis) -> Action | None:
         expected_seeds = seeds(peer.address for peer in group.peers)
         return SetSeeds(member, expected_seeds) if view.state == "ONLINE" and view.seeds != expected_seeds else None
     if is_listed:
-        # The group has not yet noticed that the server's previous process exited.
+        # The server has restarted, but the group has not yet noticed that the previous mysqld process exited.
         # Do not join yet, because the join would block until the group has expelled the server's previous process.
         return None
     if not group.gtids.contains(view.gtids):

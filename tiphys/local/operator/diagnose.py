@@ -52,7 +52,7 @@ def diagnose(members: Sequence[Member], created: bool, deleting: bool) -> Diagno
     views = {member.name: member.view for member in members if member.view is not None}
     quorum_views = [view for view in views.values() if view.has_quorum]
     primaries = {peer.uuid for view in quorum_views for peer in [view.own] if peer and peer.role == "PRIMARY"}
-    if not primaries:  # If the primary is unresponsive, look for it in the other members' views.
+    if not primaries:  # The primary may be unresponsive, so check which primary the other members report.
         primaries = {uuid for view in quorum_views if (uuid := _primary(view))}
     group = _group(quorum_views, primaries) if len(primaries) == 1 else None
     states = {peer.uuid: peer.state for peer in group.peers} if group else {}
@@ -77,9 +77,9 @@ def has_many_primaries(members: Sequence[Member]) -> bool:
 def observed_states(members: Sequence[Member], diagnosis: Diagnosis) -> dict[str, str]:
     """Return each server's state, by pod UID. The cluster status is updated only when one of these states changes.
 
-    These states change late, so the cluster status can lag by half a minute. A failed member's state changes only when
-    its pod is Ready again or the operator has handled the pod's deletion. A new member has no state until it is in the
-    cluster metadata.
+    The cluster status can lag by half a minute, for two reasons. First, a failed member's state changes only when its
+    pod is Ready again or the operator has handled the pod's deletion. Second, a new member has no state until it is in
+    the cluster metadata.
 
     For example, a rebuilt member does not affect the status while it recovers. The status still shows ONLINE and counts
     only the other members.
@@ -116,7 +116,7 @@ def _status(members: Sequence[Member], group: View | None, primaries: int) -> st
     for member in members:
         view = member.view
         if view is None:
-            # An unresponsive server counts as offline if mysqld is not running or has left the group.
+            # An unresponsive server counts as offline if it has left the group or its mysqld is not running.
             # An unresponsive server that is running and has not left the group counts as unreachable.
             has_left = member.deleting is not None and group is not None and member.address not in addresses
             unreachable += member.running and member.configured and not has_left

@@ -47,7 +47,7 @@ async def _scale(kube: Kube, resource: str, obj: Object, replicas: int) -> None:
 async def ensure_routers(kube: Kube, spec: ClusterSpec, complete: bool) -> None:
     """Create, scale or delete the Router Deployment to match the spec.
 
-    As with Oracle's operator, no Router is started until all servers have joined (`complete`).
+    As with Oracle's operator, no Router is started until all servers have joined, which `complete` indicates.
     """
     name = f"{spec.name}-router"
     try:

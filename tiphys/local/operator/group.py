@@ -25,7 +25,7 @@ In that situation, MySQL itself waits for two consecutive timeouts of one minute
 """
 
 CLONE_BYTES = 256 * 1024 * 1024
-"""Data size above which an empty member is cloned from a donor. Otherwise, it recovers from the binary log."""
+"""Data size above which an empty member is cloned from a donor. Up to this size, it recovers from the binary log."""
 
 SINGLE, CHECKS = "group_replication_single_primary_mode", "group_replication_enforce_update_everywhere_checks"
 MODE = f"SELECT @@GLOBAL.{SINGLE}, @@GLOBAL.{CHECKS}"
@@ -40,7 +40,7 @@ class GroupError(Exception):
 
 
 def _prepare(session: Session, recovery: Account, group_seeds: str) -> None:
-    """Prepare a server for START GROUP_REPLICATION, and reset the variables that an earlier attempt left set."""
+    """Prepare a server for START GROUP_REPLICATION, and reset any variables left over from an earlier attempt."""
     # A killed operator may have left `bootstrap_group` ON. Turn it off, or the next join would start a second group.
     session.run("SET GLOBAL group_replication_bootstrap_group=OFF", NOBODY_FORCED)
     # Store the recovery account's credentials, so that the member can rejoin automatically after being expelled.
@@ -118,7 +118,7 @@ def _match_group_mode(session: Session, peer: str, admin: Account) -> None:
         group_mode = other.rows(MODE)
     if session.rows(MODE) != group_mode:
         ((single, checks),) = group_mode
-        # Single-primary mode requires `enforce_update_everywhere_checks=OFF`, so set that before the mode.
+        # Turn `enforce_update_everywhere_checks` off before changing the mode, as single-primary mode requires.
         session.run(f"SET PERSIST {CHECKS}=OFF", f"SET PERSIST {SINGLE}={'ON' if single else 'OFF'}")
         if checks:
             session.run(f"SET PERSIST {CHECKS}=ON")

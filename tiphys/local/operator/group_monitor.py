@@ -44,7 +44,7 @@ class GroupMonitor:
             return False
         primary = next((member for member in members if member.view and member.view.uuid == diagnosis.primary), None)
         if primary is None or any(peer.state not in IN_GROUP for peer in group.peers):
-            # The group's view changes only after an unreachable member is expelled, so report no change until then.
+            # Report no change while a member is unreachable. The view changes only once that member is expelled.
             return False
         self._followed_server = primary.uid, primary.restarts
         previous_view, self._last_view = self._last_view, (group.view_id, frozenset(group.peers))

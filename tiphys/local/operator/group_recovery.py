@@ -91,7 +91,7 @@ class GroupRecovery:
         if intent:
             meta["annotations"][names.ANNOTATION_REBOOT] = f"{time.time():.0f}"
         if version:
-            # Make the patch fail if the InnoDBCluster has changed since it was read. The next reconcile starts over.
+            # Make the patch fail if the InnoDBCluster has changed since it was read. The next reconcile tries again.
             meta["resourceVersion"] = version
         await self._context.kube.patch("innodbclusters", spec.name, {"metadata": meta}, spec.namespace)
 
@@ -106,7 +106,7 @@ class GroupRecovery:
         await self._context.in_thread(quorum.force_quorum, survivor.address, await self._context.admin_account())
 
     def end_stuck_group(self, cluster: Object, members: Sequence[Member], diagnosis: Diagnosis, expected: int) -> None:
-        """If a replication group keeps rejecting a member's joins, start a task that stops the group for a reboot."""
+        """If a group keeps rejecting a member's joins, start a task that stops the group so that it can be rebooted."""
         busy = any(member.uid in self._context.tasks for member in members)
         if not busy and self._context.rejoins.is_stuck(members, diagnosis, expected):
             self._context.start_task(END_GROUP, partial(self._end_group, cluster, diagnosis))

@@ -39,7 +39,7 @@ class MemberActions:
 
         Args:
             deleting: Whether the InnoDBCluster is being deleted.
-            new: The new members that are due to be checked in this reconcile.
+            new: The new members whose readiness to join is checked in this reconcile.
         """
         context = self._context
         by_uid = {pod["metadata"]["uid"]: pod for pod in pods}

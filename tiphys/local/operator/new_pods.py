@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 
 class NewPodChecks:
-    """Tracks when each new pod of one cluster was last checked.
+    """Tracks when each new pod of a cluster was last checked for readiness to join the group.
 
     A pod is due for a check every `look_seconds`. `now` is a monotonic clock that returns seconds.
     """
@@ -20,7 +20,10 @@ class NewPodChecks:
         self._last_checks: dict[str, float] = {}
 
     def is_due(self, uid: str) -> bool:
-        """Return whether a new pod is due for a check, and record the check if so. Call this on every reconcile."""
+        """Return whether it is time to check if a new pod can join the group, and record the check if so.
+
+        Call this on every reconcile.
+        """
         now = self._now()
         if uid in self._last_checks and now - self._last_checks[uid] < self._look_seconds:
             return False

@@ -17,7 +17,7 @@ PROGRAM = "tiphys-mysql"
 """The executable in the image that serves as both the init process and the entry point."""
 
 USER = 65532
-"""The UID that containers run as. The image defines a user name for it, which socket authentication requires."""
+"""The UID that containers run as. MySQL's socket authentication needs a user name for it, which the image defines."""
 
 _ROLES = {"mysql": "server", "operator-backup-job": "backup"}
 """Maps container names to roles, for containers that are not named after their role."""

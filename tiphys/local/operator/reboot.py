@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from tiphys.local.operator.member import Member
 
 SILENT_SERVER_TIMEOUT = 120.0
-"""Seconds to wait for all stopped servers to return before rebooting the group with only a majority of them."""
+"""Seconds to wait for all stopped servers to start again. After that, a majority is enough to reboot the group."""
 
 
 @dataclass(frozen=True)
@@ -104,13 +104,13 @@ def _missing(members: Sequence[Member], expected: int) -> list[tuple[str, bool]]
             missing.append((f"ordinal {ordinal}", False))
         elif member.view is None or not member.configured:
             missing.append((member.name, member.running))
-    # Also report terminating pods whose server does not respond, because that server may still be in the old group.
+    # Also report a terminating pod whose server does not respond. That server may still be in a running group.
     missing += [(m.name, True) for m in members if m.deleting is not None and m.running and m.view is None]
     return missing
 
 
 def _most_advanced(candidates: Sequence[Member], members: Sequence[Member]) -> StartGroup | Wait:
-    """Choose a candidate that has the transactions of all responding servers. Return a `Wait` if there is none."""
+    """Choose a bootstrap candidate that has every responding server's transactions, or return a `Wait` if none has."""
     answered = [m for m in members if m.view]
     for candidate in sorted(candidates, key=lambda m: m.ordinal):
         if all(candidate.view.gtids.contains(other.view.gtids) for other in answered if candidate.view and other.view):

@@ -1,4 +1,4 @@
-"""Rejoin members one at a time, and recover a minority group that no member can join.
+"""Rejoin members one at a time, and recover a group that is stuck because it rejects every joining member.
 
 A group counts a joining member toward its majority before the join is complete. If that member dies or gives up while
 joining a one-member group, the group is left with a hidden, unresponsive second member that it cannot expel. The group
@@ -92,7 +92,10 @@ class RejoinAttempts:
         return not in_error or self._has_lasted(join.member, ERROR_SECONDS)
 
     def may_leave(self, lost: Lost) -> bool:
-        """Return whether to force a server to leave, because it has not noticed its expulsion for `LOST_SECONDS`."""
+        """Return whether an expelled server should be forced to leave the group.
+
+        This is the case once the server has been unaware of its expulsion for `LOST_SECONDS`.
+        """
         return self._has_lasted(lost.member, LOST_SECONDS)
 
     def _has_lasted(self, member: Member, seconds: float) -> bool:
@@ -115,8 +118,8 @@ class RejoinAttempts:
             group.join(member.address, admin, recovery, peers, clone)
         except SqlError:
             seconds = self._now() - started
-            # Search only the error log entries from the last seconds of the join attempt.
-            # An "old incarnation" rejection early in the attempt does not mean that the group is stuck.
+            # Search the error log only for the last seconds of the failed join attempt.
+            # An "old incarnation" rejection early in a join attempt does not mean that the group is stuck.
             recent_seconds = min(seconds, REFUSED_SECONDS)
             self.note_failure(
                 member.uid, seconds, any(names_old_incarnation(peer, admin, recent_seconds) for peer in peers)

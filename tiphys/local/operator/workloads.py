@@ -32,7 +32,7 @@ def _server_containers(spec: ClusterSpec, pre_stop_seconds: int) -> list[Object]
         "env": _pod_env(),
         "volumeMounts": [
             *_volume_mounts(("rundir", "/var/run/mysqld"), ("datadir", "/var/lib/mysql")),
-            # The sidecar reads this Secret through the API. The mount only makes the Secret a startup requirement.
+            # The sidecar reads this Secret through the API. It is mounted only so that it must exist at startup.
             {"name": "rootcreds", "mountPath": "/rootcreds", "readOnly": True},
         ],
     }

@@ -113,7 +113,7 @@ def address_conflicts(settings: Settings) -> list[str]:
             except OSError as error:
                 reason = error.strerror
         if is_ours(settings, host, port):
-            continue  # The listener was left by this platform's killed supervisor. The next supervisor will stop it.
+            continue  # The listener is left over from a killed supervisor. The next supervisor will stop it.
         holder = describe_holder(listener(host, port))
         option = "--webhook-port" if host == "127.0.0.1" else "--network"
         problems.append(

@@ -29,15 +29,16 @@ def is_free(host: str, port: int) -> bool:
 
 
 def with_free_ports(settings: Settings) -> Settings:
-    """Use fallback ports for the API server and S3 if another program, such as k3s, has bound their ports on 0.0.0.0.
+    """Return the settings, with fallback ports for the API server and S3 if their ports are taken on 0.0.0.0.
 
-    The ports are not changed if the listener is bound to the platform's exact address. Such a listener belongs to
-    another platform on the same network, so the pod addresses would collide even with different ports.
+    Another program, such as k3s, may be listening there. A port is kept if its listener is bound to the platform's
+    exact address, which means that another platform uses the same network. Changing the port would not help in that
+    case, because the pod addresses would still collide.
     """
     hosts = {"api_port": settings.api_host, "api_tls_port": settings.api_host, "s3_port": settings.s3_host}
     ports: dict[str, Any] = {name: getattr(settings, name) for name in hosts}
     for name, host in hosts.items():
-        # Binding to port 0 fails if the address does not exist, as on macOS. `startup.check` reports that case.
+        # Binding to port 0 tests that the IP address exists. `startup.check` reports a missing one, as on macOS.
         if is_free(host, 0) and not is_free(host, ports[name]) and not listens(host, ports[name], sockets()):
             spare = (port for port in SPARE_PORTS if port not in ports.values() and is_free(host, port))
             ports[name] = next(spare, ports[name])
@@ -66,7 +67,7 @@ def free_network(settings: Settings) -> int:
 def mysql_port_conflict(settings: Settings) -> str:
     """Return an error message if another program is using a MySQL or Router port, and an empty string otherwise."""
     for port in MYSQL_PORTS:
-        # Test the port on the API server's IP address. No pod uses that address, so only a 0.0.0.0 listener conflicts.
+        # Bind to the API server's IP address. No pod uses it, so the bind fails only if a program listens on 0.0.0.0.
         if not is_free(settings.api_host, port):
             holder = describe_holder(listener(settings.api_host, port))
             return (

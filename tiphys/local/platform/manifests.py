@@ -60,7 +60,10 @@ def base_folder() -> Path | None:
 
 
 def read_folder(folder: Path) -> list[dict[str, Any]]:
-    """Return the objects in `folder` in apply order. If there is a kustomization, read only its resources."""
+    """Return the objects in `folder` in the order in which to apply them.
+
+    If the folder has a kustomization, read only the resources that it lists.
+    """
     objects = []
     for file in _files(folder):
         try:
@@ -115,7 +118,7 @@ async def apply(kube: Kube, objects: list[dict[str, Any]]) -> Applied:
 
 
 async def _apply(kube: Kube, obj: dict[str, Any], summary: Applied) -> list[str]:
-    """Apply one object. Return the list in `summary` to which the caller should add the object's name."""
+    """Apply one object, and return the list in `summary` that matches the outcome, such as `created`."""
     kind = by_kind(obj.get("apiVersion", ""), obj["kind"])
     if kind is None:
         raise ManifestError(
@@ -146,7 +149,7 @@ async def _apply(kube: Kube, obj: dict[str, Any], summary: Applied) -> list[str]
 
 
 def _keep_edited_keys(patch: dict[str, Any], last_applied: dict[str, Any], live: dict[str, Any]) -> None:
-    """Modify `patch` so that it does not delete data keys that a user has edited since the last apply."""
+    """Modify `patch` so that it keeps any data key whose value a user has edited since the last apply."""
     if patch.get("data"):
         applied, current = last_applied.get("data") or {}, live.get("data") or {}
         patch["data"] = {

@@ -50,7 +50,7 @@ PARTS = (
 )
 """All components in startup order.
 
-S3 needs the API server but is started before it, because the moto S3 server is slow to start.
+The S3 component needs the API server, but it starts before the API server because moto is slow to start.
 """
 
 FOUNDATION = ("s3", "apiserver")

@@ -99,7 +99,7 @@ def hold(home: Path, seconds: float = 2.0) -> int | None:
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return handle
-        except BlockingIOError:  # Retry, because the lock may be held only briefly by a call to `is_up`.
+        except BlockingIOError:  # Retry, because `is_up` also takes the lock for a moment.
             continue
     os.close(handle)
     return None

@@ -30,7 +30,7 @@ STEADY_SECONDS = 60.0
 LOG_LIMIT = 20_000_000
 """Size in bytes above which a component's log is rotated when the component starts."""
 API_SECONDS = 20.0
-"""Timeout for the API server to open its port. The other components check the API server's readiness themselves."""
+"""How long the supervisor waits for the API server to open its port. It does not wait for readiness."""
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 LOOK_AHEAD = timedelta(days=5 * 366)
 """How far to search for a schedule's next or previous run.
 
-A date that recurs less often, such as Monday 29 February, may not be found.
+A rare date, such as Monday 29 February, may not be found.
 """
 
 DESCRIPTORS = {

@@ -52,7 +52,7 @@ class Side(asyncio.BufferedProtocol):
         if not self._eof:
             self.transport.resume_reading()
         if self._pending:
-            # Write only after calling `resume_reading`.
+            # Write the pending data only after calling `resume_reading`.
             # The write may pause reading to apply backpressure, and `resume_reading` would undo that pause.
             self.peer.transport.write(self._pending)
             self._pending = b""

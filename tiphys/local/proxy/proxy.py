@@ -32,7 +32,7 @@ class ServiceProxy:
             await self._services.synced()
             await self._endpoints.synced()
             log.info("proxy-started", extra={"services": len(self._services.objects)})
-            # Use a single worker, so that if an address moves to another Service, its old listener is closed first.
+            # Use a single worker, so that a reassigned address is released before its new Service listens on it.
             group.create_task(reconcile_loop(self._queue, self._reconcile, workers=1))
 
     def _changed(self, _change: str, obj: dict[str, Any]) -> None:

@@ -104,7 +104,7 @@ class FolderBackend(S3Backend):
             file = self._file(bucket_name, key_name)
             file.unlink(missing_ok=True)
             with suppress(OSError):
-                # `removedirs` stops at the bucket directory, which is never empty because it contains `UPLOADS`.
+                # `removedirs` cannot remove the bucket directory, which always contains the `UPLOADS` subdirectory.
                 os.removedirs(file.parent)
         return super().delete_object(bucket_name, key_name, *arguments, **options)
 

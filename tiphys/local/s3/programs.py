@@ -80,7 +80,7 @@ def command(program: Program, settings: Settings) -> list[str]:
 
 
 def environment(program: Program, credentials: Credentials, home: Path) -> Mapping[str, str]:
-    """Return a minimal environment for the server, so that the caller's variables cannot change its behavior."""
+    """Return a minimal environment for the S3 server, so that the caller's variables cannot change its behavior."""
     variables = {name: os.environ[name] for name in ("PATH", "HOME", "LANG") if name in os.environ}
     variables[PLATFORM_VARIABLE] = str(home)
     variables["ROOT_ACCESS_KEY"] = credentials.access_key

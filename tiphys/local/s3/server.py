@@ -24,7 +24,7 @@ STOP_SECONDS = 5.0
 START_SECONDS = 30.0
 MOTO_NOTE = "slower than versitygw and does not verify signatures; objects persist across restarts"
 BUILD_DELAY_SECONDS = 300.0
-"""Delay before building versitygw. It keeps the build from slowing down a demo that starts right after startup."""
+"""Delay before building versitygw, so that the build does not slow down a demo run right after `tiphys up`."""
 
 log = logging.getLogger(__name__)
 
