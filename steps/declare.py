@@ -35,7 +35,7 @@ import click
 
 from steps.errors import StepError
 from steps.log import log, set_step
-from steps.parameters import CLUSTER_NAME, NAMESPACE_NAME, InputFile, Parameter, as_text, describe
+from steps.parameters import CLUSTER_NAME, NAMESPACE_NAME, InputFile, Parameter, as_text, declared_default, describe
 
 OUTPUTS = "/tmp/outputs"
 INPUTS = "/tmp/inputs"
@@ -80,7 +80,7 @@ class StepOption(click.Option):
                     f"{typed[:60]!r} has leading or trailing whitespace. Use {value[:60]!r}", ctx, self
                 )
         if value == "" and not self.required:
-            value = None if self.default is None else self.default
+            value = declared_default(self)
         return super().type_cast_value(ctx, value)
 
 

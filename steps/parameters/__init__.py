@@ -169,6 +169,11 @@ def as_text(value: Any) -> str:
     return str(value)
 
 
+def declared_default(option: click.Option) -> Any:
+    """Return an option's default, or None if it has none. In that case, `option.default` is a marker of click's."""
+    return option.to_info_dict()["default"]
+
+
 def describe(option: click.Option) -> Parameter:
     """Build the `Parameter` that describes a click option."""
     kind, text = "text", None
@@ -188,9 +193,10 @@ def describe(option: click.Option) -> Parameter:
             kind = "integer"
         case other if other is click.FLOAT:
             kind = "number"
-    if enum and not option.required and option.default is None:
+    declared = declared_default(option)
+    if enum and not option.required and declared is None:
         # Add the empty string to the enum, because Argo rejects a default that is not one of the enum's values.
         enum = ("", *enum)
     name = max(option.opts, key=len).removeprefix("--")
-    default = None if option.required else as_text(option.default)
+    default = None if option.required else as_text(declared)
     return Parameter(name, option.help or "", default, enum, kind, minimum, maximum, text)

@@ -11,7 +11,7 @@ import pytest
 from alerts_help import run_for_change, server_pod
 
 from eventsources import watch
-from steps.alerts.dispatch_failure import Failure
+from steps.alerts.dispatch_failure import Failure, dispatch_failure
 from steps.alerts.incidents import Incident
 from steps.alerts.own_runs import arguments_of
 from steps.alerts.payload import parse_time
@@ -154,3 +154,12 @@ def test_local_gateway_creates_the_same_runs_as_argo_events():
         pods[name] = line["pod"]
     expected = sorted(sorted(line["run"].items()) for line in lines if "run" in line)
     assert sorted(sorted(arguments_of(run).items()) for run in runs if run) == expected != []
+
+
+def test_step_accepts_a_failure_without_timestamps():
+    old = changed(server_pod("demo-0", at(-600)), {"conditions.Ready": "False"})
+    new = copy.deepcopy(old)
+    new["status"]["containerStatuses"][0]["state"] = {"waiting": {"reason": "CrashLoopBackOff"}}
+    arguments = [f"--{name}={value}" for name, value in arguments_of(run_for_change(old, new)).items()]
+    values = dispatch_failure.make_context("step", ["--namespace=tiphys", *arguments]).params
+    assert (values["change"], values["at"], values["ready_since"]) == ("stopped", None, None)

@@ -205,3 +205,16 @@ def test_conflicting_definitions_of_a_parameter_are_rejected() -> None:
     assert [p.name for p in workflow_parameters([sing, other(2)])].count("verses") == 1
     with pytest.raises(ValueError, match="'verses'"):
         workflow_parameters([sing, other(3)])
+
+
+def test_option_without_a_default_is_empty_in_the_form_and_none_in_the_step() -> None:
+    @step("hum")
+    @option("--verses", type=click.IntRange(1, 9), help="How many verses.")
+    @option("--voice", type=click.Choice(["alto", "bass"]), help="Which voice.")
+    @option("--title", help="Any text.")
+    def hum(verses: int | None, voice: str | None, title: str | None) -> None:
+        """Hum a song."""
+
+    assert [(each.default, each.enum) for each in hum.parameters] == [("", ()), ("", ("", "alto", "bass")), ("", ())]
+    for arguments in ([], ["--verses=", "--voice=", "--title="]):
+        assert hum.make_context("hum", arguments).params == {"verses": None, "voice": None, "title": None}

@@ -140,3 +140,7 @@ def test_results_are_global_outputs(name: str, results: set[str]) -> None:
 def test_steps_reject_an_invalid_cluster_name(name: str, value: str) -> None:
     with pytest.raises(click.UsageError):
         command(name).make_context(name, [f"--cluster={value}", "--namespace=tiphys"])
+
+
+def test_no_rendered_manifest_contains_clicks_marker_for_a_missing_default() -> None:
+    assert [each["metadata"]["name"] for _, _, each in rendered_manifests() if "Sentinel." in str(each)] == []
