@@ -126,9 +126,12 @@ def diagnose(evidence: Evidence) -> Cause:
     is_known = bool(evidence.expected_pods)
 
     def is_candidate(episode: list[Sign]) -> bool:
-        if down:  # If a server is down now, consider only the incidents from which it has not recovered.
-            return any(sign.pod in (*down, "") and not history.has_ended(sign) for sign in episode)
-        return any(sign.lasting or sign.at >= evidence.since for sign in episode)
+        is_open = any(sign.pod in (*down, "") and not history.has_ended(sign) for sign in episode)
+        is_recent = any(sign.lasting or sign.at >= evidence.since for sign in episode)
+        if evidence.is_state_unknown:
+            return is_open or is_recent
+        # If a server is down now, consider only the incidents from which it has not recovered.
+        return is_open if down else is_recent
 
     causes = [_cause(evidence, episode, history, is_whole=is_known and not down) for episode in episodes]
     chosen = next((cause for cause, episode in zip(causes, episodes, strict=True) if is_candidate(episode)), None)
@@ -136,7 +139,8 @@ def diagnose(evidence: Evidence) -> Cause:
     if chosen:
         return replace(chosen, earlier=earlier)
     if down or not is_known:
-        return Cause(Kind.UNKNOWN, tuple(down), proof=_states(evidence, down), earlier=earlier)
+        failed = tuple(pod for pod in down if pod not in evidence.unverified)
+        return Cause(Kind.UNKNOWN, failed, proof=_states(evidence, down), earlier=earlier)
     return Cause(Kind.NONE, is_over=True, earlier=earlier)
 
 

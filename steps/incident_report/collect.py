@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import partial
 
-from steps.errors import StepError
+from steps.errors import Refused, StepError
 from steps.incident_report import members, operator_log, own_runs
 from steps.incident_report.evidence import ContainerRun, Evidence, Gap, container_runs, event_time
 from steps.incident_report.gather import SOURCE_SECONDS, Gatherer, Reading
@@ -14,6 +14,7 @@ from steps.incident_report.redact import secret_values
 from steps.kube.client import Kube, Object
 from steps.kube.errors import NotFound
 from steps.kube.pods import name_of
+from steps.mysql import tls
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.source_spec import lookup
 from steps.mysql.spec_references import references
@@ -27,6 +28,10 @@ OPERATOR = "mysql-operator"
 NODE_GRANT = "Ask an administrator to run `tiphys install -n {namespace} --only-node-permissions`."
 OPERATOR_GRANT = "Ask an administrator to apply manifests/examples/operator-log.yaml (see docs/incident-report.md)."
 SECRET_REMEDY = "Its values were removed only where they match a pattern. Review the files before you share them."
+REJECTED_ADVICE = (
+    f"{tls.SETTING} is on, and the certificate of {{pods}} was rejected. The report's list of what was not collected "
+    "has the reason. Check the Secrets that spec.tlsSecretName and spec.tlsCASecretName of {cluster} name."
+)
 
 
 class Collector:
@@ -83,14 +88,19 @@ class Collector:
             start(f"Secret {name}", partial(self._secret, name), remedy=SECRET_REMEDY)
             for name in self._secret_names(resource)
         ]
+        tls_advice = ""
         if resource is not None and self.credentials is None:
-            self.credentials = start("Root account", lambda: root_credentials(kube, resource)).result()
+            reading_account = start("Root account", lambda: root_credentials(kube, resource))
+            self.credentials = reading_account.result()
+            if isinstance(reading_account.error, Refused):  # The cluster has no CA with which to verify its servers.
+                tls_advice = str(reading_account.error)
+        no_login = f"{tls.SETTING} is on, but there is no usable CA." if tls_advice else "No account to log in with."
         addresses = {pod: address for pod, address in server_addresses(servers).items() if address}
         reading_members, reading_error_logs = {}, {}
         for pod in pods:
             source = f"View and GTID set of {pod}"
             if self.credentials is None or pod not in addresses:
-                reason = "The pod is missing or has no address." if self.credentials else "No account to log in with."
+                reason = "The pod is missing or has no address." if self.credentials else no_login
                 gatherer.gaps.append(Gap(source, reason))
                 continue
             server = (pod, addresses[pod], self.credentials)
@@ -102,6 +112,11 @@ class Collector:
             self.secrets |= reading.result() or set()
         if self.credentials:
             self.secrets.add(self.credentials.password)
+        states = {pod: state for pod, each in reading_members.items() if (state := each.result())}
+        unverified = [pod for pod in pods if pod in addresses] if tls_advice else []
+        if self.credentials and self.credentials.trust:
+            unverified = [pod for pod, each in reading_members.items() if isinstance(each.error, Refused)]
+            tls_advice = REJECTED_ADVICE.format(pods=", ".join(unverified), cluster=cluster) if unverified else ""
         return Evidence(
             cluster=cluster,
             namespace=kube.namespace,
@@ -115,11 +130,13 @@ class Collector:
             events=[event for each in reading_events for event in each.result() or []],
             runs=reading_runs.result(),
             logs={run: text for run, each in reading_logs.items() if (text := each.result()) is not None},
-            members={pod: state for pod, each in reading_members.items() if (state := each.result())},
+            members=states,
             error_logs={pod: text for pod, each in reading_error_logs.items() if (text := each.result())},
             operator_log=reading_operator.result() or "",
             gaps=_distinct(gatherer.gaps),
-            is_deleted=reading_resource.future.done() and isinstance(reading_resource.future.exception(), NotFound),
+            is_deleted=isinstance(reading_resource.error, NotFound),
+            unverified=unverified,
+            tls_advice=tls_advice,
         )
 
     def _start_logs(self, gatherer: Gatherer, pods: Sequence[Object]) -> dict[ContainerRun, Reading[str]]:

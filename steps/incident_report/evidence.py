@@ -66,6 +66,8 @@ class Evidence:
         error_logs: Contents of ``performance_schema.error_log`` in the format of the log file, by pod name.
         first: The evidence from before the step waited for a primary, or None if it collected evidence only once.
         is_deleted: Whether the API server said that the InnoDBCluster does not exist.
+        unverified: The pods whose servers were not queried, because `mysql-tls-verify` could not verify them.
+        tls_advice: Why they could not be verified, and what to do. It is safe to send to chat.
     """
 
     cluster: str
@@ -86,6 +88,13 @@ class Evidence:
     gaps: Sequence[Gap] = ()
     first: Evidence | None = None
     is_deleted: bool = False
+    unverified: Sequence[str] = ()
+    tls_advice: str = ""
+
+    @property
+    def is_state_unknown(self) -> bool:
+        """Whether certificate verification prevented every query. The servers may be healthy."""
+        return bool(self.unverified) and not self.members
 
     @property
     def expected_pods(self) -> list[str]:

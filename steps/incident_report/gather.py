@@ -30,6 +30,11 @@ class Reading(Generic[T]):
     remedy: str
     gaps: list[Gap]
 
+    @property
+    def error(self) -> BaseException | None:
+        """The exception that the read raised, or None if it succeeded or has not finished."""
+        return self.future.exception() if self.future.done() else None
+
     def result(self) -> T | None:
         """Wait for the read and return its result. If it fails or times out, add an entry to `gaps` and return None."""
         for _ in polling.poll_until(self.deadline, interval=0.02):

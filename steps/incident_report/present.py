@@ -24,7 +24,12 @@ QUERY_SECONDS = 3.0
 
 
 def needs_primary(evidence: Evidence) -> bool:
-    """Return whether the group has no primary or the primary's pod is terminating."""
+    """Return whether the group has no primary or the primary's pod is terminating.
+
+    Return False if no server could be verified, because the step would not be able to see a new primary either.
+    """
+    if evidence.is_state_unknown:
+        return False
     leaving = {name_of(pod) for pod in evidence.servers if is_terminating(pod)}
     return bool(evidence.servers) and not set(evidence.primaries) - leaving
 

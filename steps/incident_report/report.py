@@ -89,6 +89,7 @@ def document(
         "is_over": cause.is_over,
         "health": present.overall(findings, evidence),
         "primary": ",".join(evidence.primaries),
+        "is_state_unknown": evidence.is_state_unknown,
         "online": len(evidence.online),
         "expected": len(evidence.expected_pods),
         "writes": WRITES,
@@ -131,7 +132,7 @@ def _members(evidence: Evidence) -> list[dict[str, Any]]:
                 "restarts": sum(
                     each.get("restartCount", 0) for each in container_statuses(pod) if each["name"] == SERVER
                 ),
-                "state": member.state if member else "no response",
+                "state": member.state if member else "not verified" if name in evidence.unverified else "no response",
                 "writable": bool(member and member.view.writable),
                 "view": [f"{each.pod or each.host or name} {each.state} {each.role}".strip() for each in seen],
                 "gtid_executed": member.executed if member else None,
@@ -149,9 +150,12 @@ def render(report: dict[str, Any]) -> str:
     tone = WARNING if report["health"] == OK and not is_quiet else report["health"]
     when = f"{report['cause_at'][11:19]} UTC, {report['cause_age']} before this report" if report["cause_at"] else ""
     online = f"{report['online']} of {report['expected']} members ONLINE"
+    primary = report["primary"] or "none"
+    if report.get("is_state_unknown"):
+        primary, online = "unknown", "no server could be verified"
     tiles = [
         Tile("Likely cause", report["cause"], when),
-        Tile("Primary now", report["primary"] or "none", online, "" if report["primary"] else "bad"),
+        Tile("Primary now", primary, online, "" if report["primary"] else "bad"),
         Tile(
             "Health now",
             report["health"],

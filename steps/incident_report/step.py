@@ -11,6 +11,7 @@ from pathlib import Path
 import click
 
 from steps.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.health.finding import unknown
 from steps.incident_report import present, report
 from steps.incident_report.cause import Cause, diagnose
 from steps.incident_report.collect import OPERATOR, Collector
@@ -83,7 +84,10 @@ def incident_report(
     if wait_seconds and collector.credentials and present.needs_primary(evidence):
         present.wait_for_primary(kube, cluster, collector.credentials, wait_seconds)
         evidence = collector.collect(start).after(evidence)
-    findings = present.check(kube, cluster, collector.credentials)
+    if evidence.is_state_unknown:
+        findings = [unknown("health", "no server's certificate could be verified")]
+    else:
+        findings = present.check(kube, cluster, collector.credentials)
 
     objects = [evidence.resource or {}, *evidence.seen_servers, *evidence.routers]
     redactor = Redactor(collector.secrets | inline_secrets(objects))

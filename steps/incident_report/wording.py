@@ -10,6 +10,7 @@ from datetime import datetime
 from steps.incident_report.cause import Cause
 from steps.incident_report.evidence import Evidence
 from steps.incident_report.signs import Kind
+from steps.mysql import tls
 
 _TEXTS = {
     Kind.CLUSTER_DELETED: (
@@ -120,10 +121,20 @@ def headline(cause: Cause, evidence: Evidence) -> str:
 
 
 def state_now(cause: Cause, evidence: Evidence) -> str:
-    """Return one sentence about the state of the group."""
+    """Describe the state of the group, and name the servers that could not be verified."""
+    reason = f"because {tls.SETTING} is on and verification failed"
+    if evidence.is_state_unknown:
+        return f"The state of the group is unknown: no server could be queried, {reason}."
+    state = _observed_state(cause, evidence)
+    return f"{state} {', '.join(evidence.unverified)} could not be queried, {reason}." if evidence.unverified else state
+
+
+def _observed_state(cause: Cause, evidence: Evidence) -> str:
     if not evidence.members:
         return "No server could be queried."
     online = f"{len(evidence.online)} of {len(evidence.expected_pods)} members are ONLINE"
+    if not evidence.primaries and evidence.unverified:
+        return f"No primary was found; {online}."
     if not evidence.primaries:
         return f"The group has no primary and cannot accept writes; {online}."
     state = f"{online}, and the primary is {' and '.join(evidence.primaries)}."
@@ -143,7 +154,11 @@ def advice(cause: Cause, evidence: Evidence) -> str:
         parts.append("Signal 6 without an assertion failure may have been sent by another process.")
     if cause.kind in (Kind.NEVER_STARTED, Kind.CLUSTER_DELETED):
         return parts[0]
-    if not evidence.primaries:
+    if evidence.unverified:
+        # The servers did not fail to respond, so waiting for the operator would not help.
+        caution = "Then run incident-report again. Until then, do not restart servers or delete pods or volumes."
+        parts[:0] = [evidence.tls_advice, caution]
+    elif not evidence.primaries:
         parts.insert(0, "Do not delete pods or volumes: the operator restarts the group once the servers respond.")
     elif len(evidence.online) < len(evidence.expected_pods):
         parts.append("Do not restart or drain another member until check-cluster shows all of them ONLINE.")

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import pytest
 from book_help import make_book
@@ -15,6 +18,7 @@ from steps.archive_binlogs.account import account_for, create_account
 from steps.check_cluster.step import check_all_clusters
 from steps.deploy_cluster.step import create_or_update
 from steps.errors import Refused, StepError
+from steps.incident_report.step import incident_report
 from steps.kube.client import Kube
 from steps.mysql import tls
 from steps.mysql.connection import SERVER_PORT, root_credentials, session
@@ -66,3 +70,52 @@ def test_unverifiable_cluster_does_not_stop_the_check_of_the_others(
         check_all_clusters.function("tiphys")
     log = capsys.readouterr().err
     assert "a-first was not checked" in log and "check-passed" in log
+
+
+@pytest.fixture
+def incident(kube: Kube, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[], dict[str, Any]]:
+    """Return a function that runs incident-report and returns its JSON report."""
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+    kube.patch("innodbclusters", "demo", {"status": {"createTime": "2026-01-01T00:00:00Z"}}, subresource="status")
+
+    def run() -> dict[str, Any]:
+        return json.loads(incident_report.function("tiphys", "demo", "", "1h", 45, "mysql-operator").json.read_text())
+
+    return run
+
+
+def test_incident_report_queries_a_verified_server(present: Present, incident: Callable[[], dict[str, Any]]) -> None:
+    present(issued())
+    report = incident()
+    assert (report["primary"], report["online"]) == ("demo-0", 1) and tls.SETTING not in json.dumps(report)
+
+
+@pytest.mark.parametrize(
+    ("spec", "advice"),
+    [
+        ({}, "the certificate of demo-0 was rejected"),
+        ({"tlsUseSelfSigned": True}, "demo is configured for self-signed certificates"),
+        ({"tlsCASecretName": "absent"}, "Secret absent, which must contain the CA of demo, does not exist"),
+    ],
+    ids=["another CA", "self-signed", "no CA"],
+)
+def test_incident_report_says_that_verification_prevented_its_queries(
+    kube: Kube,
+    present: Present,
+    incident: Callable[[], dict[str, Any]],
+    capsys: pytest.CaptureFixture[str],
+    spec: dict[str, Any],
+    advice: str,
+) -> None:
+    present(issued(subject="other"))
+    kube.patch("innodbclusters", "demo", {"spec": spec})
+    try:
+        report = incident()
+    finally:
+        kube.patch("innodbclusters", "demo", {"spec": dict.fromkeys(spec)})
+    assert report["cause"] == "unknown" and "did not report ONLINE" not in report["summary"]
+    assert tls.SETTING in report["summary"] and "state of the group is unknown" in report["summary"]
+    assert advice in report["advice"] and "once the servers respond" not in report["advice"]
+    assert [member["state"] for member in report["members"]] == ["not verified"]
+    assert "root account could not be read" not in json.dumps(report)
+    assert "election-awaited" not in capsys.readouterr().err

@@ -154,3 +154,19 @@ def test_operator_log_keeps_only_the_lines_of_this_cluster() -> None:
 @pytest.mark.parametrize("namesake", ["demo-0.demo-instances.team-b.svc", "[team-b/demo] x", "monitoring team-b/demo"])
 def test_lines_without_a_namespace_are_dropped_if_another_team_uses_the_name(namesake: str) -> None:
     assert own_lines("\n".join([*OWN, namesake]), "team-a", "demo").splitlines() == OWN[2:]
+
+
+def test_cause_is_still_found_if_no_certificate_is_verified(tmp_path: Path) -> None:
+    evidence = replace(real("abort", online=()), unverified=PODS, tls_advice="Replace the certificate.")
+    files = written(evidence, tmp_path, Redactor())
+    document = json.loads(files["report.json"])
+    assert document["cause"] == "crashed" and not document["is_over"]
+    assert document["advice"].startswith("Replace the certificate.") and "Read the crash dump" in document["advice"]
+    assert "0 of 3 members ONLINE" not in files["report.html"]
+
+
+def test_rejected_certificate_of_one_server_is_in_the_advice(tmp_path: Path) -> None:
+    evidence = replace(real("abort", online=PODS[:2]), unverified=PODS[2:], tls_advice="Replace the certificate.")
+    document = json.loads(written(evidence, tmp_path, Redactor())["report.json"])
+    assert "Replace the certificate." in document["advice"] and "the primary is demo-0" in document["state"]
+    assert "demo-2 could not be queried" in document["state"]
