@@ -1,5 +1,6 @@
 """Tests of the checks that precede and follow the restore of a physical backup."""
 
+import socket
 from dataclasses import replace
 from datetime import UTC, datetime
 from types import SimpleNamespace
@@ -224,3 +225,25 @@ def test_timeout_names_the_last_clone_error(fast_clock, monkeypatch):
     monkeypatch.setattr(seed, "_advance", lambda *arguments: arguments[-1]("No key (error 1815)") or "waiting")
     with pytest.raises(StepError, match=r"last clone error was: No key \(error 1815\)"):
         wait_for_clone(idle_donor())
+
+
+@pytest.fixture
+def serve(monkeypatch):
+    """Simulate a pod that reaches the API server over IPv6, and return the mock that starts the donor."""
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "fd00::1")
+    monkeypatch.setattr(seed, "serve", MagicMock())
+    return seed.serve
+
+
+def test_donor_of_a_dual_stack_pod_listens_on_its_ipv4_address(serve, monkeypatch):
+    monkeypatch.setattr(socket, "gethostbyname", {socket.gethostname(): "10.244.1.7"}.get)
+    with seed._donor(Mock(), Mock()):
+        assert serve.call_args.args[1:3] == ("10.244.1.7", 3307)
+
+
+@pytest.mark.parametrize("lookup", [Mock(side_effect=socket.gaierror), Mock(return_value="127.0.1.1")])
+def test_pod_without_an_ipv4_address_is_refused(serve, monkeypatch, lookup):
+    monkeypatch.setattr(socket, "gethostbyname", lookup)
+    with pytest.raises(Refused, match=r"pod has no IPv4 address.*method=tiphys"), seed._donor(Mock(), Mock()):
+        pass
+    serve.assert_not_called()

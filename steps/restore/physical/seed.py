@@ -17,6 +17,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
+from ipaddress import ip_address
 
 from steps.binlogs.replay import executed
 from steps.errors import Refused, StepError, Temporary, TimedOut
@@ -134,15 +135,31 @@ def seed(
     kube.patch("innodbclusters", name, {"spec": {"initDB": None}})
 
 
+def _own_address() -> str:
+    """Return an IPv4 address of this pod, preferably the one that it uses to reach the API server.
+
+    Raises:
+        Refused: The pod has only IPv6 addresses, which CLONE INSTANCE does not accept.
+    """
+    api = os.environ.get("KUBERNETES_SERVICE_HOST") or "127.0.0.1"
+    if ":" not in api:
+        with socket.socket(type=socket.SOCK_DGRAM) as probe:
+            probe.connect((api, 443))  # Connecting a UDP socket only selects a route and sends nothing.
+            return str(probe.getsockname()[0])
+    # The kubelet lists all addresses of a dual-stack pod under its host name in /etc/hosts.
+    with suppress(OSError):
+        if not ip_address(address := socket.gethostbyname(socket.gethostname())).is_loopback:
+            return address
+    raise Refused(
+        "This step's pod has no IPv4 address, and MySQL cannot clone from an IPv6 address. Use a Kubernetes cluster "
+        "with IPv4 or dual-stack networking, or choose a backup that was made with method=tiphys."
+    )
+
+
 @contextmanager
 def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
-    """Serve a backup on the IP address that this pod uses to reach the API server."""
-    api = os.environ.get("KUBERNETES_SERVICE_HOST") or "127.0.0.1"
-    if ":" in api:
-        raise Refused("MySQL cannot clone from an IPv6 address. Choose a backup that was made with method=tiphys.")
-    with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        probe.connect((api, 443))  # Connecting a UDP socket only selects a route and sends nothing.
-        host = probe.getsockname()[0]
+    """Serve a backup on this pod's IPv4 address."""
+    host = _own_address()
     allowed = access.configured_networks()
     with ExitStack() as stack:
         try:
