@@ -9,6 +9,7 @@ example, would be restored as a different character.
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -162,9 +163,19 @@ class Column:
         """A literal that LOAD DATA reads as ENUM index 0: a string of zeros that is not one of the ENUM's values."""
         if self.encoded:
             # The server keeps a binary string unchanged only if its length is a multiple of the character width.
-            # Use four digits, because 4 bytes is a whole number of characters in both UTF-16 and UTF-32.
-            return "_binary'0000'"
-        return next((f"'{'0' * digits}'" for digits in range(1, 6) if "0" * digits not in self.labels), "''")
+            # Use four bytes, which is a whole number of characters in both UTF-16 and UTF-32.
+            # The server first looks the bytes up as a label. In UTF-16, "0000" is the character U+3030, twice.
+            codec = "utf-16-le" if self.charset == "utf16le" else "utf-16-be"
+            taken = {label.encode(codec) for label in self.labels}
+            zero = next((zero for zero in ("0000", "+000", " 000", " +00") if zero.encode() not in taken), "  00")
+            return f"_binary'{zero}'"
+        labels = {_with_ascii_digits(label) for label in self.labels}
+        return next((f"'{'0' * digits}'" for digits in range(1, 6) if "0" * digits not in labels), "''")
+
+
+def _with_ascii_digits(label: str) -> str:
+    """Replace full-width and other digits with ASCII digits, because Unicode collations treat them as equal."""
+    return "".join(str(unicodedata.digit(character, character)) for character in label)
 
 
 def decoders(columns: list[Column]) -> dict[str, str]:

@@ -257,6 +257,20 @@ REGRESSIONS = {
         "CREATE TABLE `{}` (id INT PRIMARY KEY, e ENUM('a', '', '0', '00'), f ENUM('', '2') CHARACTER SET utf16)",
         "INSERT INTO `{}` VALUES (1, 0, 0), (2, 1, 1), (3, 2, 2), (4, 3, 1), (5, 4, 1), (6, NULL, 0)",
     ),
+    "ENUM error value in each wide character set": (
+        "CREATE TABLE `{}` (id INT PRIMARY KEY, a ENUM('0000', '') CHARSET ucs2, b ENUM('0', '00') CHARSET utf16le,"
+        " c ENUM('0000', '') CHARSET utf32, d ENUM('x', '') CHARSET utf32 COLLATE utf32_unicode_ci)",
+        "INSERT INTO `{}` VALUES (1, 0, 0, 0, 0), (2, 1, 1, 1, 1), (3, 2, 2, 2, 2)",
+    ),
+    "ENUM error value and labels whose bytes are ASCII zeros": (
+        "CREATE TABLE `{}` (id INT PRIMARY KEY, a ENUM('\u3030\u3030', 'x') CHARSET ucs2,"
+        " b ENUM('\u3030', '\u3030\u3030') CHARSET utf16, c ENUM('\u3030\u3030', '\u3030') CHARSET utf16le)",
+        "INSERT INTO `{}` VALUES (1, 0, 0, 0), (2, 1, 1, 1), (3, 2, 2, 2)",
+    ),
+    "ENUM error value and labels that the collation equates with zero": (
+        "CREATE TABLE `{}` (id INT PRIMARY KEY, a ENUM('\uff10', '\uff11'), b ENUM('\u0660', '\u2070\u2080'))",
+        "INSERT INTO `{}` VALUES (1, 0, 0), (2, 1, 1), (3, 2, 2)",
+    ),
     "SET with an empty label and non-ASCII labels": (
         "CREATE TABLE `{}` (id INT PRIMARY KEY, s SET('ü', '', '漢'), e ENUM('漢')) CHARACTER SET gbk",
         "INSERT INTO `{}` VALUES (1, 4, 1), (2, 6, 0), (3, 0, NULL)",
