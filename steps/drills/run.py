@@ -11,7 +11,8 @@ from __future__ import annotations
 import sys
 import threading
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 
 from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, last_acknowledged
@@ -135,19 +136,18 @@ class Drill:
         )
         self._heartbeat = Heartbeat(self._clock)
         self._switch = KillSwitch(context.kube)
-        # Shorten Python's thread switch interval. At the default 5 ms, the clients and samplers delay each other.
-        sys.setswitchinterval(0.001)
-        self._heartbeat.start()
-        self._switch.start()
-        try:
-            self._sampler.start()
-            self._ledger.start()
-            if self._http_clients:
-                self._http_clients.start()
-            self._wait_until_steady()
-            self._inject_and_watch()
-        finally:
-            self._finish()
+        with _short_switch_interval():
+            self._heartbeat.start()
+            self._switch.start()
+            try:
+                self._sampler.start()
+                self._ledger.start()
+                if self._http_clients:
+                    self._http_clients.start()
+                self._wait_until_steady()
+                self._inject_and_watch()
+            finally:
+                self._finish()
         return self._measurement
 
     def _expiry(self, target: Target) -> str:
@@ -354,6 +354,17 @@ class Drill:
             "writes-measured",
             **{outcome.value: number for outcome, number in _count(self._ledger.attempts("write")).items()},
         )
+
+
+@contextmanager
+def _short_switch_interval() -> Iterator[None]:
+    """Shorten Python's thread switch interval. At the default 5 ms, the clients and samplers delay each other."""
+    previous = sys.getswitchinterval()
+    sys.setswitchinterval(0.001)
+    try:
+        yield
+    finally:
+        sys.setswitchinterval(previous)
 
 
 def _count(clients: Sequence[Sequence[Attempt]]) -> Counter[Outcome]:

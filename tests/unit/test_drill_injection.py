@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from typing import cast
+from unittest.mock import MagicMock
 
 import drill_story as story
 import pytest
@@ -96,3 +98,18 @@ def test_application_is_blamed_only_if_the_cluster_is_steady(monkeypatch: pytest
     drill._require_application([good, bad], 5.0, 10.0)
     monkeypatch.setattr(drill, "_group_is_whole", lambda: False)
     drill._require_application([good], 5.0, 10.0)
+
+
+def test_switch_interval_is_restored_if_the_drill_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    checks = ("require_safe", "choose_target", "require_preconditions", "rollback_state", "cluster_lock")
+    queries = ("session", "ledger_table", "read_settings", "read_versions")
+    for name in (*checks, *queries, "GroupSampler", "Heartbeat", "KillSwitch", "Drill._make_ledger"):
+        monkeypatch.setattr(f"steps.drills.run.{name}", MagicMock())
+    before, during = sys.getswitchinterval(), []
+    drill = Drill(facts(), MagicMock(), MagicMock(), DrillParameters(timeout_seconds=60.0))
+    monkeypatch.setattr(drill, "_wait_until_steady", lambda: during.append(sys.getswitchinterval()))
+    monkeypatch.setattr(drill, "_inject_and_watch", MagicMock())
+    monkeypatch.setattr(drill, "_finish", MagicMock(side_effect=Temporary("no answer")))
+    with pytest.raises(Temporary):
+        drill.measure()
+    assert during == [pytest.approx(0.001)] and sys.getswitchinterval() == pytest.approx(before)
