@@ -341,6 +341,14 @@ def test_suspended_step_waits_for_its_supplied_output() -> None:
     assert run.go().phases()["[1].go"] == "Succeeded"
 
 
+def test_resumed_step_gets_its_defaults_even_after_an_output_that_has_none() -> None:
+    outputs = "outputs: {parameters: ["
+    run = play(SUSPENDED.replace(outputs, outputs + "{name: note, valueFrom: {supplied: {}}}, "))
+    run.node("[0].ask")["phase"] = "Succeeded"
+    assert run.go().phases()["[1].go"] == "Skipped"
+    assert [each.get("value") for each in run.node("[0].ask")["outputs"]["parameters"]] == [None, "NO"]
+
+
 def test_suspended_step_resumes_with_the_default_after_its_duration() -> None:
     run = play(SUSPENDED.replace("suspend: {}", "suspend: {duration: 1m}"))
     assert run.wait(59).phase == "Running"

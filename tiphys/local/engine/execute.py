@@ -261,16 +261,20 @@ def fill_supplied(node: Json) -> None:
     """Apply default values to the outputs that were not supplied when a node was resumed.
 
     Raises:
-        SpecError: An output has neither a value nor a default.
+        SpecError: An output has neither a value nor a default. The other outputs have their defaults.
     """
+    unset = []
     for item in (node.get("outputs") or {}).get("parameters") or []:
         if "value" in item:
             continue
         default = (item.get("valueFrom") or {}).get("default")
         if default is None:
-            raise SpecError(f"raw output parameter '{item['name']}' has not been set and does not have a default value")
+            unset.append(item["name"])
+            continue
         item["value"] = text_of(default)
         item.pop("valueFrom", None)
+    if unset:
+        raise SpecError(f"raw output parameter '{unset[0]}' has not been set and does not have a default value")
 
 
 def workflow_deadline(run: Run) -> datetime | None:
