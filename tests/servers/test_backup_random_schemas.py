@@ -22,7 +22,8 @@ from steps.dumps.layout import backup_prefix
 from steps.dumps.metadata import read_plan
 from steps.dumps.server_schema import Selection
 from steps.dumps.source import S3Source
-from steps.mysql.connection import query, session
+from steps.mysql import partial_revokes
+from steps.mysql.connection import NO_CLIENT_LIMITS, query, session
 from steps.restore.load import restore_from
 from steps.restore.rows import Target
 from steps.s3.bucket import Bucket
@@ -92,6 +93,7 @@ def round_trip(admin: Any, bucket: Bucket, statements: Iterable[str], settings: 
     problems = [f"not restored: {row}" for row in query(admin, "SELECT kind, name, reason FROM tiphys.restore_missing")]
     problems += differences(expected, read_state(MEMBER, ROOT.user, ROOT.password))
     with session(MEMBER, 3306, ROOT, read_timeout=120) as connection:
+        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
         plan = read_plan(source)
         for found in (*compare_definitions(connection, plan).values(), compare_accounts(connection, plan, [ROOT.user])):
             problems += [f"verify-backup: {each}" for each in found]
@@ -139,6 +141,12 @@ def test_regression_schema_round_trips(admin: Any, bucket: Bucket) -> None:
     assert query(admin, "SELECT my_shop.writes()") == [(1,)]
     assert query(admin, "SELECT @@partial_revokes") == [(1,)], "otherwise the grant on my_shop would match myXshop"
     assert query(admin, "SHOW COLUMNS FROM my_shop.below LIKE 'label'")[0][2] == "YES", "nullable, as in strict mode"
+
+
+def test_partial_revokes_is_read_regardless_of_server_wide_limits(admin: Any) -> None:
+    # Unlike a low max_execution_time, this limit affects the query every time.
+    query(admin, "SET GLOBAL sql_select_limit = 0, GLOBAL partial_revokes = ON")
+    assert partial_revokes.is_enabled(MEMBER, ROOT)
 
 
 def test_non_innodb_tables_are_restored_into_a_group(admin, bucket):
