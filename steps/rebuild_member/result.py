@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Sequence
 
 from steps.binlogs.divergence import ADVICE, MemberComparison, compare_members
-from steps.errors import StepError, Temporary, TimedOut, VerdictFail
+from steps.errors import StepError, Temporary, VerdictFail
 from steps.kube.client import Kube
 from steps.mysql import partial_revokes
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
@@ -77,17 +77,13 @@ def wait_for_member(
         return f"the cluster metadata still lists the old server of {pod} ({', '.join(stale)})" if stale else ""
 
     goal = f"{cluster}: {pod} is ONLINE on a new volume and in the metadata"
-    try:
-        deadline = now() + seconds
-        return wait_until(
-            kube, cluster, credentials, unmet, what=goal, deadline=deadline, interval=LOOK_SECONDS
-        ).topology
-    except TimedOut as error:
-        state = str(error).partition("Check the pod events")[0]
-        raise TimedOut(
-            f"{state}The operator keeps trying to add the member. Check the pod's events and the operator's log, and "
-            f"run check-cluster later. A new run of {NAME} would delete the new volume and start over."
-        ) from error
+    advice = (
+        "The operator keeps trying to add the member. Check the pod's events and the operator's log, and run "
+        f"check-cluster later. A new run of {NAME} would delete the new volume and start over."
+    )
+    return wait_until(
+        kube, cluster, credentials, unmet, what=goal, deadline=now() + seconds, interval=LOOK_SECONDS, advice=advice
+    ).topology
 
 
 def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:

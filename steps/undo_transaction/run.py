@@ -32,8 +32,6 @@ from steps.undo_transaction.store import SIZE, Change, Store, chunks
 FAILOVER_SECONDS = 180.0
 """How long to retry after temporary failures. The timeout restarts whenever an attempt has committed a batch."""
 _OVERHEAD_BYTES = 4096
-_UNCHANGED = "Refused, nothing was changed: "
-"""The prefix that `Refused.because` adds to its messages."""
 
 
 def undo(cluster: Cluster, request: Request, folder: Path) -> Result:
@@ -108,12 +106,12 @@ class _Attempt:
     def _record_refusal(self, message: str) -> None:
         result = self._result
         if result.undone or result.uncounted:
-            result.verdict, result.problem = Verdict.INCOMPLETE, message.removeprefix(_UNCHANGED).rstrip(".")
+            result.verdict, result.problem = Verdict.INCOMPLETE, message.removeprefix(Refused.UNCHANGED).rstrip(".")
             return
         if self._request.apply and not self._has_read_progress:
             # Say "this attempt changed nothing", because an earlier pod may have changed rows.
             # After `argo retry`, `resumed` is false if the earlier pod had released the cluster lock.
-            message = message.replace(_UNCHANGED, "Refused, this attempt changed nothing: ")
+            message = message.replace(Refused.UNCHANGED, "Refused, this attempt changed nothing: ")
         result.verdict, result.problem = Verdict.REFUSED, message
 
     def _clean_up(self) -> None:

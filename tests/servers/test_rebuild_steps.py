@@ -146,8 +146,10 @@ def test_only_the_members_claim_and_pod_are_deleted_within_the_role(kube, monkey
 
     uids = [kube.get(CLAIMS, CLAIM)["metadata"]["uid"], kube.get("pods", POD)["metadata"]["uid"]]
     monkeypatch.setattr(Kube, "_call", call)
-    with pytest.raises(TimedOut, match=r"old claim datadir-demo-2 has not been removed.*would delete the new volume"):
+    message = r"old claim datadir-demo-2 has not been removed.*would delete the new volume"
+    with pytest.raises(TimedOut, match=message) as error:
         rebuild(preflight())
+    assert "resumes" not in str(error.value), "a new run starts over"
     drill_undo.function(**TARGET, keep_ledger=True)
     assert [each for each in requests if not may("tiphys-rebuilds", *each[:2])] == []
     assert [body["preconditions"]["uid"] for method, _, body in requests if method == "DELETE"] == uids
