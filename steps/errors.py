@@ -38,6 +38,8 @@ class Refused(StepError):
     """A safety check refused the operation, such as the check for quorum, opt-in, other drills or the kill switch."""
 
     exit_code = 10
+    UNCHANGED: ClassVar[str] = "Refused, nothing was changed: "
+    """The prefix of the messages that `because` builds."""
 
     @classmethod
     def because(cls, reasons: Iterable[str], outputs: Any = None) -> Self:
@@ -45,7 +47,7 @@ class Refused(StepError):
 
         A dry run raises the same error, with its plan in `outputs`, so that scripts can rely on the exit code.
         """
-        return cls(f"Refused, nothing was changed: {'; '.join(reasons)}.", outputs)
+        return cls(f"{cls.UNCHANGED}{'; '.join(reasons)}.", outputs)
 
 
 class VerdictFail(StepError):

@@ -8,11 +8,12 @@ is OFF on that member, it treats ``_`` and ``%`` in a grant as wildcards, so a g
 from __future__ import annotations
 
 from steps.log import log
-from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 
 
 def is_enabled(address: str, credentials: Credentials, port: int = SERVER_PORT) -> bool:
     with session(address, port, credentials, what="a member") as connection:
+        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
         return bool(query(connection, "SELECT @@global.partial_revokes")[0][0])
 
 

@@ -142,6 +142,7 @@ def wait_until(
     what: str,
     deadline: float,
     interval: float = 0.5,
+    advice: str = "Check the pod events and the operator's log, then run the step again. It resumes where it stopped.",
 ) -> ClusterSnapshot:
     """Poll the cluster until a condition is met, and return the last snapshot.
 
@@ -151,6 +152,7 @@ def wait_until(
         what: Description of the goal, for the log and the error message.
         deadline: Time on the clock of `steps.polling.now`.
         interval: Seconds between polls.
+        advice: What to do after a timeout. It ends the error message.
 
     Raises:
         ClusterRejected: The operator rejected the InnoDBCluster.
@@ -184,5 +186,5 @@ def wait_until(
     raise TimedOut(
         f"Timed out after {attempts.elapsed:.0f} s. Goal: {what}. Current state: {missing}. "
         + (f"Blocked by: {'; '.join(blocking)}. " if blocking else "")
-        + "Check the pod events and the operator's log, then run the step again. It resumes where it stopped."
+        + advice
     )
