@@ -14,6 +14,7 @@ from steps.incident_report.evidence import Evidence, event_time, parse_time
 from steps.incident_report.signs import Kind, Sign, within
 from steps.kube.pods import is_terminating, name_of, why_not_ready
 from steps.mysql.source_spec import lookup
+from steps.mysql.waiting import is_being_created, is_rejected
 
 EPISODE_SECONDS = 120
 """Maximum time between two consecutive signs of failure in the same incident.
@@ -30,7 +31,6 @@ They are reported as the cause only if nothing else explains why the member was 
 """
 _REACTIONS = (Kind.POD_DELETED, Kind.EVICTED, Kind.SHUT_DOWN, Kind.PRIMARY_SWITCHED)
 """Kinds of event that may be a reaction to a failure, such as an administrator deleting the failed member's pod."""
-_BEFORE_START = (None, "PENDING", "INITIALIZING", "INVALID")
 
 
 @dataclass(frozen=True)
@@ -219,7 +219,8 @@ def _lifecycle(evidence: Evidence) -> Cause | None:
         at = parse_time(resource["metadata"]["deletionTimestamp"])
         return Cause(Kind.CLUSTER_DELETED, at=at, proof=("The InnoDBCluster has a deletionTimestamp.",))
     status = lookup(resource, "status", "cluster", "status")
-    if lookup(resource, "status", "createTime") or status not in _BEFORE_START or evidence.online:
+    never_accepted = not lookup(resource, "status", "createTime") and (status is None or is_rejected(resource))
+    if evidence.online or not (never_accepted or is_being_created(resource)):
         return None
     problems = [event for event in evidence.events if event.get("type") != "Normal"]
     proof = [f"The operator has not created the group. The cluster's status is {status or 'not set'}."]

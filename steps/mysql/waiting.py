@@ -37,6 +37,12 @@ def is_rejected(cluster: Object) -> bool:
     return status.get("status") == "INVALID"
 
 
+def is_being_created(cluster: Object) -> bool:
+    """Return whether the operator has accepted an InnoDBCluster but has yet to create its group."""
+    status = cluster.get("status") or {}
+    return not status.get("createTime") and (status.get("cluster") or {}).get("status") in ("PENDING", "INITIALIZING")
+
+
 @dataclass(frozen=True)
 class ClusterSnapshot:
     """The state of a cluster at one point in time.

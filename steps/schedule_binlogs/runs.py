@@ -17,7 +17,7 @@ from steps.kube.errors import NotFound
 from steps.kube.pods import name_of
 from steps.kube.workflows import instance_labels
 from steps.log import log
-from steps.mysql.source_spec import lookup
+from steps.mysql.waiting import is_being_created
 from steps.schedules.start_for_clusters import (
     ARCHIVE,
     BACKUP,
@@ -78,8 +78,7 @@ class ClusterRuns:
     @property
     def being_created(self) -> bool:
         """Whether the operator has yet to create the group. An archiver would fail, because root cannot log in yet."""
-        status = self.cluster.get("status") or {}
-        return not status.get("createTime") and lookup(status, "cluster", "status") in ("PENDING", "INITIALIZING")
+        return is_being_created(self.cluster)
 
     def ensure_archiver(self, template: Object) -> None:
         """Ensure that an up-to-date archiver is running for the cluster.
