@@ -8,6 +8,7 @@ from steps.errors import Refused, StepError, Temporary
 from steps.mysql.connection import query, quoted
 from steps.physical.protocol import Stage
 from steps.physical.recorder import Recorder
+from steps.report.text import join_names
 
 TOO_MANY_CLONES = 3634
 STALL_SECONDS = 20.0
@@ -69,9 +70,8 @@ def check_donor(connection: Any, what: str) -> None:
         if engine == "ARCHIVE" or query(connection, f"SELECT 1 FROM {quoted(schema)}.{quoted(table)} LIMIT 1")
     ]
     if lost:
-        more = f" and {len(lost) - 10} more" if len(lost) > 10 else ""
         raise Refused(
-            f"A physical backup contains only InnoDB data, so it would lose {', '.join(lost[:10])}{more}. Convert "
+            f"A physical backup contains only InnoDB data, so it would lose {join_names(lost, 10)}. Convert "
             "each table with ALTER TABLE ... ENGINE=InnoDB, or use method=tiphys."
         )
 
