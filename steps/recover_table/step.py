@@ -43,6 +43,7 @@ from steps.restore.indexes import ALTER_TIMEOUT_SECONDS
 from steps.restore.load import RestoreOutputs
 from steps.restore.physical.baseline import continuing, read_baseline
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
+from steps.restore.row_values import without_row_values
 from steps.restore.rows import Target
 from steps.restore.step import find_primary, on_primary
 from steps.restore.swap_catalog import Attached, read_catalog
@@ -170,7 +171,7 @@ def recover_table(
     target = _parse_target(until, until_gtid, before_gtid, skip_gtid)
     planned = Request.decode(request)
     kube = client.connect(namespace)
-    with closing(Bucket.from_environment()) as bucket, fail_on_sigterm(), without_row_values():
+    with closing(Bucket.from_environment()) as bucket, fail_on_sigterm(), redacted_errors():
         transfer = _recover_on_scratch(kube, bucket, cluster, workflow, planned, target, replace)
 
         def swap(live: Target) -> RestoreOutputs:
@@ -319,11 +320,8 @@ def _locked(kube: Kube, cluster: str, workflow: str) -> Iterator[None]:
 
 
 @contextmanager
-def without_row_values() -> Iterator[None]:
-    """Redact row values, such as the key in "Duplicate entry '...'", from any StepError raised in the `with` block.
-
-    Also remove the advice to set `accept-missing`, which is a parameter of `restore` only.
-    """
+def redacted_errors() -> Iterator[None]:
+    """Redact row values, such as the key in "Duplicate entry '...'", from any StepError raised in the block."""
     try:
         yield
     except StepError as error:
@@ -332,8 +330,18 @@ def without_row_values() -> Iterator[None]:
                 f"The scratch server rejected transaction {refused.gtid} (error {refused.number}). The live cluster "
                 f"was not changed. Set before-gtid={refused.gtid}, or add that GTID to skip-gtid."
             ) from None
-        message = re.sub(r"(?s)\b(entry|value:?) '.*'(?= for )", r"\1 '...'", str(error))
-        message = re.sub(r", or set accept-missing=true.*? be missing\.", ".", message)
+        message = _redacted_message(error)
         if message == str(error):
             raise
         raise type(error)(message, error.outputs) from None
+
+
+def _redacted_message(error: StepError) -> str:
+    """Return an error's message without row values, and without the advice to set restore's `accept-missing`."""
+    message, cause = str(error), error.__cause__
+    if isinstance(cause, StepError) and message.startswith(str(cause)):
+        # `without_row_values` cuts a message short, so handle an appended sentence ("Nothing was replaced") separately.
+        return _redacted_message(cause) + without_row_values(message.removeprefix(str(cause)))
+    message, lists_rejected_objects = re.subn(r", or set accept-missing=true.*? be missing\.", ".", message)
+    # `refuse_incomplete` has already redacted each entry of that list, and a second pass would keep only the first.
+    return message if lists_rejected_objects else without_row_values(message)

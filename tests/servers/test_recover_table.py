@@ -24,7 +24,7 @@ from steps.mysql.connection import query, session
 from steps.recover_table.cleanup import settle
 from steps.recover_table.plan import plan_tables
 from steps.recover_table.request import Request
-from steps.recover_table.step import conclude, without_row_values
+from steps.recover_table.step import conclude, redacted_errors
 from steps.recover_table.transfer import TemporaryDump, Transfer
 from steps.restore.rows import Target
 from steps.restore.swap_catalog import read_catalog as read_live_catalog
@@ -333,6 +333,6 @@ def test_temporary_dump_is_encrypted_like_a_backup(shop, copy, monkeypatch):
 def test_replay_error_does_not_quote_row_values(shop, copy):
     mistake = shop.commit("TRUNCATE app.audit")
     shop.commit("INSERT INTO app.audit VALUES (2)")
-    with pytest.raises(StepError, match=r"rejected transaction \S+ \(error 1062\)") as error, without_row_values():
+    with pytest.raises(StepError, match=r"rejected transaction \S+ \(error 1062\)") as error, redacted_errors():
         prepared(shop, copy, "app.audit", skip=mistake)
     assert "'2'" not in str(error.value)

@@ -1,12 +1,33 @@
 """Tests that the errors of recover-table contain no row values."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from steps.errors import StepError
-from steps.recover_table.step import without_row_values
+from steps.recover_table.step import redacted_errors
+from steps.restore import load_tables
+from steps.restore.missing import MissingObject
 
 
-def test_value_that_contains_a_quote_and_the_word_for_is_removed_completely():
-    with pytest.raises(StepError) as error, without_row_values():
-        raise StepError("Duplicate entry 'a' for secret' for key 't.name'. Run it again.")
-    assert str(error.value) == "Duplicate entry '...' for key 't.name'. Run it again."
+@pytest.mark.parametrize(
+    ("message", "expected"),
+    [
+        ("Duplicate entry 'a' for secret' for key 't.name'", "Duplicate entry '...' for key 't.name'"),
+        ("Truncated incorrect DOUBLE value: 'secret' (1292)", "Truncated incorrect DOUBLE value: '...'"),
+        ("Table has no partition for value 4711 (1526)", "Table has no partition for value ..."),
+    ],
+)
+def test_row_value_is_removed_and_an_appended_outcome_is_kept(message, expected):
+    with pytest.raises(StepError) as error, redacted_errors():
+        raise StepError(f"{message} Nothing was replaced.") from StepError(message)
+    assert str(error.value) == f"{expected} Nothing was replaced."
+
+
+def test_list_of_rejected_objects_keeps_every_entry_and_omits_accept_missing(monkeypatch):
+    lost = [MissingObject("index", f"app.t.{key}", f"Duplicate entry 'secret' for key 't.{key}'") for key in "ab"]
+    monkeypatch.setattr(load_tables, "read_missing", lambda *_: lost)
+    with pytest.raises(StepError) as error, redacted_errors():
+        load_tables.refuse_incomplete(None, SimpleNamespace(id="1"))
+    assert str(error.value).endswith("Duplicate entry '...' for key 't.b'). Correct the cause.")
+    assert "secret" not in str(error.value)
