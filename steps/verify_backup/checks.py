@@ -9,7 +9,7 @@ from steps.declare import artifact, input_file, option, outputs_folder, step
 from steps.dumps.ddl_reader import create_table
 from steps.dumps.layout import backup_prefix
 from steps.dumps.leases import read_lease
-from steps.dumps.manifest import MANIFEST, PHYSICAL, Manifest
+from steps.dumps.manifest import MANIFEST, Manifest
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import S3Source, Source, read_all
 from steps.dumps.stored_columns import zoned_columns
@@ -57,7 +57,7 @@ def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
 
 def check_data(order: VerificationRequest, source: Source, target: Target) -> DataResult:
     """Run all checks on the restored data. Raise Temporary if S3 or the server is unavailable."""
-    if order.method == PHYSICAL:
+    if order.is_physical:
         return check_clone(order, target)
     started = now()
     plan = read_plan(source)

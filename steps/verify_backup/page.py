@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from steps.dumps.manifest import MANIFEST, PHYSICAL
+from steps.dumps.manifest import MANIFEST
 from steps.report import page
 from steps.report.junit import Suite
 from steps.report.page import Tile
@@ -56,7 +56,7 @@ def context(result: Result) -> dict[str, Any]:
         "result": result,
         "order": order,
         "rows": rows(result),
-        "is_physical": order.method == PHYSICAL,
+        "is_physical": order.is_physical,
         "answers": [
             (answer, format_expectation(answer.written or answer.expect))
             for answer in (checks.answers if checks else ())
@@ -115,16 +115,14 @@ def tiles(result: Result) -> list[Tile]:
         count = len(checks.tables)
         value = f"{count - len(bad):,} of {count:,}" if bad else f"{count:,}"
         note = f"{sum(table.rows for table in checks.tables):,} rows"
-        is_physical = result.order.method == PHYSICAL
-        summary.append(
-            Tile("Intact tables" if is_physical else "Matching tables", value, note, "bad" if bad else "good")
-        )
+        title = "Intact tables" if order.is_physical else "Matching tables"
+        summary.append(Tile(title, value, note, "bad" if bad else "good"))
         chunks = sum(table.chunks for table in checks.tables)
         same = sum(table.same for table in checks.tables)
         uncompared = sum(table.uncompared for table in checks.tables)
         note = "only row counts were compared for the rest" if uncompared else "compared byte by byte"
         value = f"{same:,} of {chunks:,}" if same < chunks else f"{chunks:,}"
-        if not is_physical:
+        if not order.is_physical:
             tone = "bad" if same + uncompared < chunks else "" if uncompared else "good"
             summary.append(Tile("Matching chunks", value, note, tone))
         wrong = sum(bool(answer.bad) for answer in checks.answers)
@@ -142,14 +140,11 @@ def rows(result: Result) -> list[PhaseBar]:
         "loaded": "the regular restore step, until the last privilege was granted",
         "checked": "checks of the usable data, which do not count toward the time to restore",
     }
-    phases = result.phases
-    if result.order.method == PHYSICAL:
-        # The scratch cluster starts during the restore, so its start is not a separate phase.
-        phases = tuple(phase for phase in phases if phase.key != "ready")
+    if result.order.is_physical:
         notes["loaded"] = "from the request for a scratch cluster until it had cloned the backup and was ONLINE"
-    span = max(sum(phase.seconds for phase in phases), 1e-6)
+    span = max(sum(phase.seconds for phase in result.phases), 1e-6)
     bars, start = [], 0.0
-    for phase in phases:
+    for phase in result.phases:
         end = start + phase.seconds
         offset, width = start / span * 100, phase.seconds / span * 100
         bars.append(
@@ -182,7 +177,7 @@ def facts(result: Result) -> dict[str, str]:
         found |= {
             "snapshot time": order.moment[:19].replace("T", " ") + " UTC",
             "rows": "not counted" if order.rows is None else f"{order.rows:,}",
-            "tables": "not counted" if order.method == PHYSICAL else f"{order.tables:,}",
+            "tables": "not counted" if order.is_physical else f"{order.tables:,}",
             "files": f"{order.files:,}",
             "bytes": format_bytes(order.bytes),
             "server version": order.server_version,

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
+from steps.dumps.manifest import PHYSICAL
 from steps.errors import BadParameters
 from steps.verify_backup.queries import QueryResult, UserQuery
 
@@ -41,7 +42,7 @@ class VerificationRequest:
         rows: Number of rows in the backup, or None if the tool that wrote it did not count them.
         bytes: Total size of the backup's files.
         files: Number of files, excluding tiphys.json.
-        method: The tool that wrote the backup: tiphys or operator.
+        method: The tool that wrote the backup: tiphys, physical or operator.
         keyless: Tables without a primary key.
         scratch: The scratch cluster's name.
         parallel: Number of MySQL connections and of concurrent S3 downloads.
@@ -91,6 +92,11 @@ class VerificationRequest:
     compare_server: str = ""
     rate_limit: float = 0.0
     cluster_spec: str = ""
+
+    @property
+    def is_physical(self) -> bool:
+        """Whether the backup is physical. Such a backup has no chunks, and the scratch cluster clones it on startup."""
+        return self.method == PHYSICAL
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,6 @@ from pathlib import Path
 
 from steps.binlogs.recovery_state import read_recovery
 from steps.declare import artifact, input_file, option, outputs_folder, parameter, step
-from steps.dumps.manifest import PHYSICAL
 from steps.dumps.metadata import RestorePlan
 from steps.dumps.source import Source
 from steps.errors import BadParameters, Refused, StepError, Temporary
@@ -69,7 +68,7 @@ def provide_server(
         workflow: The run that owns the scratch cluster. Pass an empty string if an earlier step started the cluster.
         part: The tables to load, or None to load the whole backup. A physical backup is always restored whole.
     """
-    if order.method == PHYSICAL:
+    if order.is_physical:
         clone_scratch(kube, order, workflow or order.run)
         return 0
     if workflow:

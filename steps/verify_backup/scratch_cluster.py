@@ -20,7 +20,6 @@ from typing import Any
 
 from steps import polling
 from steps.declare import artifact, input_file, option, outputs_folder, step, target_options
-from steps.dumps.manifest import PHYSICAL
 from steps.errors import Refused, Temporary
 from steps.kube import client
 from steps.kube.client import CLUSTER_LABEL, Kube, Object
@@ -74,7 +73,7 @@ def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchO
     request = load_record(VerificationRequest, order)
     # For a physical backup, the verify-restore step creates the scratch cluster.
     # The operator clones the data from the verify-restore pod, so the cluster spec needs that pod's address.
-    if request.method == PHYSICAL:
+    if request.is_physical:
         times = ScratchTimes(request.scratch, now(), now(), version_for(request.server_version), request.servers)
     else:
         times = start_scratch(client.connect(namespace), request, workflow)

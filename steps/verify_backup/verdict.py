@@ -114,7 +114,7 @@ def judge(
         stopped: Whether a user stopped the run.
     """
     damage = damages(order, objects, restoration, checks)
-    rto, phases = timing(scratch, restoration, checks)
+    rto, phases = timing(scratch, restoration, checks, is_physical=order.is_physical)
     broken = _wrong_answers(checks) + _over_budget(order, rto)
     missing = _unfinished(order, objects, scratch, restoration, checks)
     sound = False if damage else None if missing else True
@@ -250,17 +250,24 @@ def _unfinished(
 
 
 def timing(
-    scratch: ScratchTimes | None, restoration: RestoreResult | None, checks: DataResult | None
+    scratch: ScratchTimes | None,
+    restoration: RestoreResult | None,
+    checks: DataResult | None,
+    *,
+    is_physical: bool = False,
 ) -> tuple[float | None, tuple[Phase, ...]]:
-    """Return the time to restore in seconds (None if the restore did not succeed) and the completed phases."""
+    """Return the time to restore in seconds (None if the restore did not succeed) and the completed phases.
+
+    A physical backup has no "ready" phase, because the scratch cluster starts as part of the restore.
+    """
     phases: list[Phase] = []
     if scratch is None:
         return None, ()
-    ready = seconds_between(scratch.requested_at, scratch.ready_at)
-    phases.append(Phase("ready", "Cluster ready", ready, True))
+    if not is_physical:
+        phases.append(Phase("ready", "Cluster ready", seconds_between(scratch.requested_at, scratch.ready_at), True))
     if restoration is None or restoration.error:
         return None, tuple(phases)
-    loaded = seconds_between(scratch.ready_at, restoration.ended_at)
+    loaded = seconds_between(scratch.requested_at if is_physical else scratch.ready_at, restoration.ended_at)
     phases.append(Phase("loaded", "Data loaded", loaded, True))
     if checks is not None:
         phases.append(Phase("checked", "Checks done", seconds_between(restoration.ended_at, checks.ended_at), False))

@@ -87,6 +87,14 @@ def test_successful_verification_passes_and_reports_its_times() -> None:
     assert any("2 tables, 1 view" in note for note in result.notes)
 
 
+def test_physical_backup_has_no_ready_phase_on_the_page_or_in_the_json_report() -> None:
+    result = judged(dataclasses.replace(ORDER, method="physical"))
+    phases = [(phase["key"], phase["seconds"]) for phase in verify_page.to_json(result)["phases"]]
+    assert phases == [("loaded", result.rto_seconds), ("checked", 10.0)]
+    assert [bar.key for bar in verify_page.rows(result)] == ["loaded", "checked"]
+    assert "had cloned the backup" in verify_page.render(result)
+
+
 @pytest.mark.parametrize(
     ("changed", "message"),
     [
