@@ -18,6 +18,11 @@ from steps.report.verdict import count
 SERVER_CONTAINER = "mysql"
 START_SECONDS = 600
 """Time allowed for a stopped server to start, recover, rejoin the group and catch up."""
+SPARED = "-"
+"""Placeholder UID for a pod that must not be restarted.
+
+It differs from the pod's real UID, so the rolling restart treats the pod as already restarted.
+"""
 
 
 class Method(StrEnum):

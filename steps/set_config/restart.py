@@ -15,6 +15,7 @@ from steps.mysql.connection import Credentials
 from steps.mysql.restart import MemberNotRejoined, RestartEvent, restart
 from steps.mysql.restart_plan import (
     SERVER_CONTAINER,
+    SPARED,
     START_SECONDS,
     Method,
     RestartOptions,
@@ -25,11 +26,6 @@ from steps.mysql.waiting import ClusterSnapshot, wait_until
 from steps.polling import now
 from steps.set_config.apply import SettingRejected
 
-SPARED = "spared"
-"""Placeholder UID for a pod that must not be restarted.
-
-It differs from the pod's real UID, so the rolling restart treats the pod as already restarted.
-"""
 ENDS = 2
 """Number of crashes in a new pod after which a server is considered unable to start with the settings."""
 LOOK_SECONDS = 1.0

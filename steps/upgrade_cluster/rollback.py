@@ -18,7 +18,7 @@ from steps.locks.cluster_lock import ClusterLock, read_annotation
 from steps.log import log
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.restart import restart
-from steps.mysql.restart_plan import SERVER_CONTAINER, Method, RestartOptions, server_instance
+from steps.mysql.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
 from steps.mysql.waiting import ClusterSnapshot, read_cluster, wait_until
 from steps.polling import now, poll
 from steps.upgrade_cluster.images import ROUTER_CONTAINER, has_run, resume_updates, tag, tags, template_tag
@@ -207,12 +207,11 @@ def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: C
 
     goal, deadline = f"{cluster}: all members are ONLINE", now() + MEMBER_SECONDS
     snapshot = wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
-    # Give pods that already run the old version the placeholder UID "-", so that the rolling restart skips them.
     identities = {
-        name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else "-"
+        name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else SPARED
         for pod in snapshot.servers
     }
-    remaining = [name for name, uid in identities.items() if uid != "-"]
+    remaining = [name for name, uid in identities.items() if uid != SPARED]
     if not remaining:
         return []
     restart(

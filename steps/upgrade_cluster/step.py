@@ -21,7 +21,7 @@ from steps.log import log
 from steps.mysql import gitops
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.innodbcluster import VERSION, release_of
-from steps.mysql.restart_plan import SERVER_CONTAINER, Method, RestartOptions, server_instance
+from steps.mysql.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
 from steps.mysql.waiting import ClusterSnapshot, read_cluster
 from steps.options import allow_restart_outage, finding_names
 from steps.options import dry_run as dry_run_option
@@ -333,9 +333,7 @@ def _lock_state(plan: Plan, snapshot: ClusterSnapshot) -> dict[str, Any]:
     """Return the state that is needed to resume the upgrade or to roll it back."""
     target = str(plan.path.target)
     servers = {
-        # Give servers that are already upgraded the placeholder UID "-", so that the rolling restart skips them.
-        name_of(pod): server_instance(pod).uid if name_of(pod) in plan.order else "-"
-        for pod in snapshot.servers
+        name_of(pod): server_instance(pod).uid if name_of(pod) in plan.order else SPARED for pod in snapshot.servers
     }
     before = {"version": plan.old, "target": target, "back": plan.path.back.value, "servers": servers}
     if (router := (snapshot.cluster["spec"].get("router") or {}).get("version")) is not None:
