@@ -88,7 +88,15 @@ class DeletePod(Fault):
         return _require_group_exit(target, evidence, target_pod_replaced(target, evidence))
 
 
-class Crash(Fault):
+class _ServerExit(Fault):
+    """A fault that ends the mysqld process but keeps its pod."""
+
+    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+        """Return proof of the fault once mysqld has exited or restarted and the member has left the group."""
+        return _require_group_exit(target, evidence, process_replaced(target, evidence))
+
+
+class Crash(_ServerExit):
     """Kills mysqld on the primary, to show how a crash or the out-of-memory killer affects clients."""
 
     name = "crash"
@@ -101,12 +109,8 @@ class Crash(Fault):
         """Kill mysqld from inside its container."""
         signal_server(context, target, KILL)
 
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Return proof of the fault once mysqld has exited or restarted and the member has left the group."""
-        return _require_group_exit(target, evidence, process_replaced(target, evidence))
 
-
-class RestartContainer(Fault):
+class RestartContainer(_ServerExit):
     """Shuts down mysqld on the primary cleanly, to show how a server restart affects clients."""
 
     name = "restart-container"
@@ -126,10 +130,6 @@ class RestartContainer(Fault):
     def inject(self, context: FaultContext, target: Target) -> None:
         """Send SIGTERM to mysqld. This works even if mysqld is PID 1, because mysqld has a handler for the signal."""
         signal_server(context, target, 'kill -15 "$pid"')
-
-    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
-        """Return proof of the fault once mysqld has exited or restarted and the member has left the group."""
-        return _require_group_exit(target, evidence, process_replaced(target, evidence))
 
 
 def _require_group_exit(target: Target, evidence: Evidence, replacement: Proof | None) -> Proof | None:

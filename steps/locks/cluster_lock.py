@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from steps.errors import Refused, StepError
 from steps.kube.client import Kube, Object
@@ -116,9 +116,9 @@ def locked_message(cluster: str, other: ClusterLock) -> str:
     return held_message(cluster, other)
 
 
-def now() -> str:
-    """Return the current time as an ISO 8601 string in UTC, for use in a cluster lock."""
-    return datetime.now(UTC).isoformat(timespec="seconds")
+def now(plus_seconds: float = 0) -> str:
+    """Return the current time plus `plus_seconds` as an ISO 8601 string in UTC, for use in a cluster lock."""
+    return (datetime.now(UTC) + timedelta(seconds=plus_seconds)).isoformat(timespec="seconds")
 
 
 def is_stale(lock: ClusterLock, phases: Mapping[str, str], now: datetime) -> bool:

@@ -6,7 +6,6 @@ import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from steps.errors import StepError, Temporary
@@ -104,7 +103,7 @@ def lock_refusals(cluster: Object, workflow: str) -> list[str]:
 
 def expiry_time(seconds: float) -> str:
     """Return the time `seconds` from now as an ISO 8601 string in UTC, for use as a lock's expiry time."""
-    return (datetime.now(UTC) + timedelta(seconds=seconds)).isoformat(timespec="seconds")
+    return cluster_lock.now(plus_seconds=seconds)
 
 
 def _acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:

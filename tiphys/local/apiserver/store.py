@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from tiphys.local.api.informer import Key, key_of
 from tiphys.local.api.registry import KINDS, Kind
 from tiphys.local.apiserver.errors import expired
 
@@ -54,16 +55,10 @@ class Change:
 
 
 Listener = Callable[[Kind, Change], None]
-Key = tuple[str, str]
 
 
 def dump(obj: dict[str, Any]) -> bytes:
     return json.dumps(obj, separators=(",", ":"), ensure_ascii=False).encode()
-
-
-def key_of(obj: dict[str, Any]) -> Key:
-    """Return an object's namespace (empty if it is cluster-scoped) and name."""
-    return obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
 
 
 class Store:
