@@ -105,7 +105,10 @@ class Settings:
         return f"http://{self.s3_host}:{self.s3_port}"
 
     def pod_address(self, node: int, host: int) -> str:
-        """Return the IP address of pod number `host` (1 to 254) on node number `node` (starting at 1)."""
+        """Return the IP address of host number `host` on node number `node` (starting at 1).
+
+        Hosts 1 to 253 are pods, and host 254 is the node itself.
+        """
         return f"127.{self.network}.{node}.{host}"
 
     def service_address(self, host: int) -> str:
