@@ -10,6 +10,7 @@ import hashlib
 import json
 import logging
 from collections.abc import AsyncIterator
+from http import HTTPStatus
 from pathlib import Path
 from types import TracebackType
 from typing import Any
@@ -91,7 +92,7 @@ class Kube:
                 log.info("api-server-unreachable", extra={"url": self.url})
                 waiting = True
         message = f"{self.url} did not respond within {seconds:.0f} s: {failure.message}"
-        raise Unreachable(503, "Unreachable", message) from failure
+        raise Unreachable(HTTPStatus.SERVICE_UNAVAILABLE, "Unreachable", message) from failure
 
     async def get(self, resource: str, name: str, namespace: str | None = None) -> dict[str, Any]:
         """Return an object by name. Raise NotFound if the object does not exist."""
@@ -146,7 +147,7 @@ class Kube:
         namespace: str | None = None,
         subresource: str | None = None,
     ) -> dict[str, Any]:
-        """Apply a JSON merge patch (RFC 7386) and return the result. Null removes a key, and lists are replaced.
+        """Apply a JSON merge patch (RFC 7396) and return the result. Null removes a key, and lists are replaced.
 
         Include metadata.resourceVersion in the patch to get a `Conflict` if the object has changed since it was read.
         """
@@ -292,7 +293,9 @@ class Kube:
                         yield event
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             raise Unreachable(
-                503, "Unreachable", f"the watch on {resource} at {self.url} was interrupted: {error!r}"
+                HTTPStatus.SERVICE_UNAVAILABLE,
+                "Unreachable",
+                f"the watch on {resource} at {self.url} was interrupted: {error!r}",
             ) from error
 
     def _open_session(self) -> aiohttp.ClientSession:
@@ -305,7 +308,7 @@ class Kube:
             return self._access.headers()
         except FileNotFoundError as error:
             raise Unreachable(
-                503,
+                HTTPStatus.SERVICE_UNAVAILABLE,
                 "Unreachable",
                 f"the token file {self._access.token} does not exist because the API server has not started yet",
             ) from error
@@ -345,7 +348,7 @@ class Kube:
                 message = f"{method} {path} was interrupted before a response arrived: {error!r}"
                 if method != "GET":
                     break
-        raise Unreachable(503, "Unreachable", message) from failure
+        raise Unreachable(HTTPStatus.SERVICE_UNAVAILABLE, "Unreachable", message) from failure
 
 
 async def _error(response: aiohttp.ClientResponse) -> ApiError:

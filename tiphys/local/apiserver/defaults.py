@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from http import HTTPStatus
 from typing import Any, Protocol
 
 from tiphys.local.api.errors import ApiError
@@ -35,12 +36,20 @@ class ServiceAddresses:
         taken = {other.obj["spec"].get("clusterIP") for other in others}
         address = spec.get("clusterIP")
         if address in taken:
-            raise ApiError(422, "Invalid", f"spec.clusterIP: {address} is already allocated to another Service")
+            raise ApiError(
+                HTTPStatus.UNPROCESSABLE_ENTITY,
+                "Invalid",
+                f"spec.clusterIP: {address} is already allocated to another Service",
+            )
         if not address:
             free = (f"{self._prefix}{host}" for host in range(1, 255) if f"{self._prefix}{host}" not in taken)
             address = next(free, None)
             if address is None:
-                raise ApiError(500, "InternalError", f"all 254 cluster IPs in {self._prefix}0/24 are allocated")
+                raise ApiError(
+                    HTTPStatus.INTERNAL_SERVER_ERROR,
+                    "InternalError",
+                    f"all 254 cluster IPs in {self._prefix}0/24 are allocated",
+                )
         spec["clusterIP"], spec["clusterIPs"] = address, [address]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from http import HTTPStatus
 from typing import Any
 
 from tiphys.local.api.errors import AlreadyExists, ApiError, Conflict, Gone, Invalid, NotFound, TooManyRequests
@@ -47,24 +48,29 @@ def _details(kind: Kind, name: str = "", causes: Sequence[Cause] = ()) -> dict[s
 
 def not_found(kind: Kind, name: str) -> ApiError:
     """Return a 404 error for an object that does not exist."""
-    return NotFound(404, "NotFound", f'{kind.qualified} "{name}" not found', _details(kind, name))
+    return NotFound(HTTPStatus.NOT_FOUND, "NotFound", f'{kind.qualified} "{name}" not found', _details(kind, name))
 
 
 def no_such_path() -> ApiError:
     """Return a 404 error for a path or resource that is not served."""
-    return NotFound(404, "NotFound", "the server could not find the requested resource")
+    return NotFound(HTTPStatus.NOT_FOUND, "NotFound", "the server could not find the requested resource")
 
 
 def already_exists(kind: Kind, name: str) -> ApiError:
     """Return a 409 error for a name that is already in use."""
-    return AlreadyExists(409, "AlreadyExists", f'{kind.qualified} "{name}" already exists', _details(kind, name))
+    return AlreadyExists(
+        HTTPStatus.CONFLICT, "AlreadyExists", f'{kind.qualified} "{name}" already exists', _details(kind, name)
+    )
 
 
 def conflict(kind: Kind, name: str, reason: str = "") -> ApiError:
     """Return a 409 error for an outdated resource version or a failed precondition."""
     reason = reason or "the object has been modified; please apply your changes to the latest version and try again"
     return Conflict(
-        409, "Conflict", f'Operation cannot be fulfilled on {kind.qualified} "{name}": {reason}', _details(kind, name)
+        HTTPStatus.CONFLICT,
+        "Conflict",
+        f'Operation cannot be fulfilled on {kind.qualified} "{name}": {reason}',
+        _details(kind, name),
     )
 
 
@@ -75,22 +81,28 @@ def invalid(kind: Kind, name: str, causes: Sequence[Cause]) -> ApiError:
     message = f"{subject} is invalid: {messages[0] if len(messages) == 1 else '[' + ', '.join(messages) + ']'}"
     details = _details(kind, name, causes)
     details["kind"] = kind.kind
-    return Invalid(422, "Invalid", message, details)
+    return Invalid(HTTPStatus.UNPROCESSABLE_ENTITY, "Invalid", message, details)
 
 
 def bad_request(message: str) -> ApiError:
     """Return a 400 error for a malformed request."""
-    return ApiError(400, "BadRequest", message)
+    return ApiError(HTTPStatus.BAD_REQUEST, "BadRequest", message)
 
 
 def forbidden(kind: Kind, name: str, reason: str) -> ApiError:
     """Return a 403 error for a valid request that is not allowed."""
-    return ApiError(403, "Forbidden", f'{kind.qualified} "{name}" is forbidden: {reason}', _details(kind, name))
+    return ApiError(
+        HTTPStatus.FORBIDDEN, "Forbidden", f'{kind.qualified} "{name}" is forbidden: {reason}', _details(kind, name)
+    )
 
 
 def not_allowed() -> ApiError:
     """Return a 405 error for a method that the resource does not support."""
-    return ApiError(405, "MethodNotAllowed", "the server does not allow this method on the requested resource")
+    return ApiError(
+        HTTPStatus.METHOD_NOT_ALLOWED,
+        "MethodNotAllowed",
+        "the server does not allow this method on the requested resource",
+    )
 
 
 def unsupported_media(media_type: str, accepted: Sequence[str]) -> ApiError:
@@ -99,12 +111,12 @@ def unsupported_media(media_type: str, accepted: Sequence[str]) -> ApiError:
         f"the body of the request was in an unknown format ({media_type or 'none given'}) - "
         "accepted media types include: "
     )
-    return ApiError(415, "UnsupportedMediaType", message + ", ".join(accepted))
+    return ApiError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "UnsupportedMediaType", message + ", ".join(accepted))
 
 
 def expired(requested: int, oldest: int) -> ApiError:
     """Return a 410 error for a resource version that is too old to resume a watch from."""
-    return Gone(410, "Expired", f"too old resource version: {requested} ({oldest})")
+    return Gone(HTTPStatus.GONE, "Expired", f"too old resource version: {requested} ({oldest})")
 
 
 def too_many_requests(message: str, causes: Sequence[Cause] = (), retry_seconds: int = 0) -> ApiError:
@@ -112,7 +124,7 @@ def too_many_requests(message: str, causes: Sequence[Cause] = (), retry_seconds:
     details: dict[str, Any] = {"causes": [{"reason": cause.reason, "message": cause.message} for cause in causes]}
     if retry_seconds:
         details["retryAfterSeconds"] = retry_seconds
-    return TooManyRequests(429, "TooManyRequests", message, details)
+    return TooManyRequests(HTTPStatus.TOO_MANY_REQUESTS, "TooManyRequests", message, details)
 
 
 def status_of(error: ApiError) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from http import HTTPStatus
 from typing import Any
 
 from aiohttp import web
@@ -73,7 +74,7 @@ def _budget_of(lifecycle: Lifecycle, pod: Record) -> Record | None:
     if len(budgets) > 1:
         names = [budget.obj["metadata"]["name"] for budget in budgets]
         message = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support"
-        raise ApiError(500, "InternalError", f"{message}: {', '.join(names)}")
+        raise ApiError(HTTPStatus.INTERNAL_SERVER_ERROR, "InternalError", f"{message}: {', '.join(names)}")
     return budgets[0] if budgets else None
 
 

@@ -17,6 +17,7 @@ import signal
 import struct
 import termios
 from contextlib import suppress
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
@@ -73,7 +74,7 @@ def _launch(home: Path, pod: dict[str, Any], container: str, argv: list[str]) ->
     try:
         return exec_launch(home, pod, container, argv)
     except LaunchError as error:
-        raise ApiError(500, "InternalError", f"cannot exec: {error}") from error
+        raise ApiError(HTTPStatus.INTERNAL_SERVER_ERROR, "InternalError", f"cannot exec: {error}") from error
 
 
 class _Terminal:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from http import HTTPStatus
 from typing import Any
 
 from aiohttp import web
@@ -114,7 +115,7 @@ async def watch(request: web.Request, target: Target, store: Store, hub: WatchHu
                 # No event is pending, so the client has seen every change up to `version`. Send it as a bookmark.
                 await _write(response, bookmark(kind, version))
         if subscription.overrun:
-            too_slow = ApiError(410, "Expired", "the watch fell too far behind; list again")
+            too_slow = ApiError(HTTPStatus.GONE, "Expired", "the watch fell too far behind; list again")
             await _write(response, line("ERROR", dump(status_of(too_slow))))
         with suppress(ConnectionError):
             await response.write_eof()

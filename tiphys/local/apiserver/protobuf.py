@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterator
 from dataclasses import dataclass
+from http import HTTPStatus
 from typing import Any
 
 from tiphys.local.api.errors import ApiError
@@ -98,7 +99,11 @@ def decode(data: bytes) -> dict[str, Any]:
         ApiError: 415 if the kind or one of its fields is not supported, or 400 if the body is malformed.
     """
     if not data.startswith(_MAGIC):
-        raise ApiError(400, "BadRequest", "the body is not Kubernetes protobuf because it does not begin with k8s\\0")
+        raise ApiError(
+            HTTPStatus.BAD_REQUEST,
+            "BadRequest",
+            "the body is not Kubernetes protobuf because it does not begin with k8s\\0",
+        )
     try:
         envelope = {number: value for number, _, value in _fields(data[len(_MAGIC) :])}
         names = {number: value.decode() for number, _, value in _fields(envelope[1])}
@@ -107,13 +112,13 @@ def decode(data: bytes) -> dict[str, Any]:
             raise _unsupported(kind)
         obj = _read(kind, envelope.get(2, b""), kind)
     except (IndexError, KeyError, AttributeError, UnicodeDecodeError, ValueError) as error:
-        raise ApiError(400, "BadRequest", f"malformed protobuf body: {error!r}") from error
+        raise ApiError(HTTPStatus.BAD_REQUEST, "BadRequest", f"malformed protobuf body: {error!r}") from error
     return {"apiVersion": names[1], "kind": kind, **obj}
 
 
 def _unsupported(subject: str) -> ApiError:
     return ApiError(
-        415,
+        HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
         "UnsupportedMediaType",
         f"the local API server does not support {subject} in protobuf format. Send JSON or YAML instead: kubectl "
         "create ... --dry-run=client -o yaml | kubectl create -f -",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass
+from http import HTTPStatus
 from typing import Any
 
 import yaml
@@ -77,7 +78,11 @@ async def read_body(request: web.Request) -> Any:
     try:
         data = await request.read()
     except web.HTTPRequestEntityTooLarge as error:
-        raise ApiError(413, "RequestEntityTooLarge", f"Request entity too large: limit is {LARGEST_BODY}") from error
+        raise ApiError(
+            HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+            "RequestEntityTooLarge",
+            f"Request entity too large: limit is {LARGEST_BODY}",
+        ) from error
     if not data:
         raise bad_request("the request has no body; expected a JSON object")
     if request.content_type == protobuf.MEDIA:

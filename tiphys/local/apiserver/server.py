@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hmac
 import logging
+from http import HTTPStatus
 from typing import Any
 
 from aiohttp import web
@@ -27,7 +28,9 @@ from tiphys.local.process.settings import NAMESPACE, Settings
 
 log = logging.getLogger(__name__)
 
-_INTERNAL = ApiError(500, "InternalError", "Internal error occurred: see the API server's log")
+_INTERNAL = ApiError(
+    HTTPStatus.INTERNAL_SERVER_ERROR, "InternalError", "Internal error occurred: see the API server's log"
+)
 
 
 class Server:
@@ -69,7 +72,7 @@ class Server:
         try:
             authorization = request.headers.get("Authorization", "").encode(errors="surrogateescape")
             if not hmac.compare_digest(authorization, self._token):
-                raise ApiError(401, "Unauthorized", "Unauthorized")
+                raise ApiError(HTTPStatus.UNAUTHORIZED, "Unauthorized", "Unauthorized")
             response: web.StreamResponse = await handler(request)
             return response
         except ApiError as error:

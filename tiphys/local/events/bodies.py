@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+from http import HTTPStatus
 from typing import Any
 
 from aiohttp import StreamReader
@@ -33,7 +34,10 @@ async def read(stream: StreamReader, limit: int, content_length: int | None) -> 
                 break
         else:
             return bytes(body)
-    raise InvalidBody(413, f"the body is larger than {limit} bytes; send only the runbook's parameters or fewer alerts")
+    raise InvalidBody(
+        HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
+        f"the body is larger than {limit} bytes; send only the runbook's parameters or fewer alerts",
+    )
 
 
 def parse(body: bytes) -> dict[str, Any]:
@@ -45,7 +49,7 @@ def parse(body: bytes) -> dict[str, Any]:
     """
     example = 'expected a JSON object such as {"cluster": "demo"}'
     if not body.strip():
-        raise InvalidBody(400, f"the body is empty; {example}")
+        raise InvalidBody(HTTPStatus.BAD_REQUEST, f"the body is empty; {example}")
     try:
         value = json.loads(body.decode(), object_pairs_hook=_pairs, parse_constant=_constant, parse_float=_float)
         json.dumps(value, ensure_ascii=False).encode()
@@ -53,19 +57,20 @@ def parse(body: bytes) -> dict[str, Any]:
     except RecursionError:
         depth = DEPTH + 1
     except UnicodeError as error:
-        raise InvalidBody(400, "the body is not valid UTF-8; send JSON encoded as UTF-8") from error
+        raise InvalidBody(HTTPStatus.BAD_REQUEST, "the body is not valid UTF-8; send JSON encoded as UTF-8") from error
     except json.JSONDecodeError as error:
         raise InvalidBody(
-            400, f"the body is not valid JSON: {error.msg} at line {error.lineno} column {error.colno}; {example}"
+            HTTPStatus.BAD_REQUEST,
+            f"the body is not valid JSON: {error.msg} at line {error.lineno} column {error.colno}; {example}",
         ) from error
     except (ValueError, OverflowError) as error:
-        raise InvalidBody(400, f"the body is invalid: {error}") from error
+        raise InvalidBody(HTTPStatus.BAD_REQUEST, f"the body is invalid: {error}") from error
     if depth > DEPTH:
-        raise InvalidBody(400, f"the body is nested more than {DEPTH} levels deep; {example}")
+        raise InvalidBody(HTTPStatus.BAD_REQUEST, f"the body is nested more than {DEPTH} levels deep; {example}")
     if not isinstance(value, dict):
         type_names = {list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
         type_name = type_names.get(type(value), "a number")
-        raise InvalidBody(400, f"the body is {type_name}; {example}")
+        raise InvalidBody(HTTPStatus.BAD_REQUEST, f"the body is {type_name}; {example}")
     return value
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hmac
 import logging
+from http import HTTPStatus
 from typing import Any
 
 from aiohttp import web
@@ -64,7 +65,7 @@ class Gateway:
         if endpoint is None:
             paths = sorted(self._directory.endpoints)
             raise HttpProblem(
-                404,
+                HTTPStatus.NOT_FOUND,
                 f"unknown endpoint {request.path}; available endpoints: {', '.join(paths) or 'none'}",
                 endpoints=paths,
             )
@@ -72,7 +73,7 @@ class Gateway:
             await self._authorise(request, endpoint)
         if request.method != "POST":
             message = f"method {request.method} is not allowed; POST a JSON object with the runbook's parameters"
-            raise HttpProblem(405, message, {"Allow": "POST"})
+            raise HttpProblem(HTTPStatus.METHOD_NOT_ALLOWED, message, {"Allow": "POST"})
         try:
             body = await self._body(request, endpoint)
             if endpoint.is_github:
@@ -91,17 +92,20 @@ class Gateway:
                 # Respond with success, because some senders routinely send events that match no filter.
                 # GitHub's pings and resolved alerts are examples of routine events that match no filter.
                 return {"ignored": ignored.reason}
-            raise HttpProblem(400, ignored.reason) from ignored
+            raise HttpProblem(HTTPStatus.BAD_REQUEST, ignored.reason) from ignored
 
     async def _secret(self, endpoint: Endpoint) -> bytes:
         try:
             expected = await self._directory.token(endpoint)
         except ApiError as error:
             message = f"could not read the token: {error.message}; try again"
-            raise HttpProblem(503, message, {"Retry-After": "1"}) from error
+            raise HttpProblem(HTTPStatus.SERVICE_UNAVAILABLE, message, {"Retry-After": "1"}) from error
         if expected is None:
             name, key = endpoint.secret
-            raise HttpProblem(503, f"Secret {endpoint.namespace}/{name} has no key {key!r}; create it, then try again")
+            raise HttpProblem(
+                HTTPStatus.SERVICE_UNAVAILABLE,
+                f"Secret {endpoint.namespace}/{name} has no key {key!r}; create it, then try again",
+            )
         return expected
 
     async def _check_signature(self, request: web.BaseRequest, endpoint: Endpoint, body: bytes) -> None:
@@ -111,7 +115,7 @@ class Gateway:
             problem = "is invalid" if signature else "is missing"
             name, key = endpoint.secret
             raise HttpProblem(
-                401,
+                HTTPStatus.UNAUTHORIZED,
                 f"{github.SIGNATURE} {problem}; set the GitHub webhook's secret to the value of key {key!r} in "
                 f"Secret {name}",
             )
@@ -127,18 +131,22 @@ class Gateway:
             message = "invalid bearer token; run `tiphys token` to print the correct one"
         else:
             return
-        raise HttpProblem(401, message, {"WWW-Authenticate": "Bearer"})
+        raise HttpProblem(HTTPStatus.UNAUTHORIZED, message, {"WWW-Authenticate": "Bearer"})
 
     async def _body(self, request: web.BaseRequest, endpoint: Endpoint) -> bytes:
         coding = request.headers.get("Content-Encoding", "").lower()
         if coding not in ("", "identity"):
-            raise HttpProblem(415, f"Content-Encoding {coding[:40]} is not supported; send uncompressed JSON")
+            raise HttpProblem(
+                HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
+                f"Content-Encoding {coding[:40]} is not supported; send uncompressed JSON",
+            )
         try:
             async with asyncio.timeout(BODY_SECONDS):
                 return await bodies.read(request.content, endpoint.limit, request.content_length)
         except TimeoutError as error:
             raise HttpProblem(
-                408, f"the body was not received within {BODY_SECONDS:.0f} s; send the request again"
+                HTTPStatus.REQUEST_TIMEOUT,
+                f"the body was not received within {BODY_SECONDS:.0f} s; send the request again",
             ) from error
 
     async def _accept(self, endpoint: Endpoint, event: dict[str, Any]) -> dict[str, Any]:
@@ -150,8 +158,10 @@ class Gateway:
         except EventRefused as refusal:
             sensor_errors = self._directory.faults(endpoint.namespace)
             if sensor_errors and "no Sensor listens" in refusal.reason:
-                raise HttpProblem(503, f"a Sensor was rejected: {sensor_errors[0]}", faults=sensor_errors) from refusal
-            raise HttpProblem(400, refusal.reason) from refusal
+                raise HttpProblem(
+                    HTTPStatus.SERVICE_UNAVAILABLE, f"a Sensor was rejected: {sensor_errors[0]}", faults=sensor_errors
+                ) from refusal
+            raise HttpProblem(HTTPStatus.BAD_REQUEST, refusal.reason) from refusal
         results = [await self._start(workflow) for workflow in triggered]
         self._worker.wake()
         return (
@@ -166,14 +176,19 @@ class Gateway:
         try:
             template = await self._directory.template(meta["namespace"], name)
         except ApiError as error:
-            raise HttpProblem(503, f"the API server is unavailable: {error.message}", {"Retry-After": "1"}) from error
+            raise HttpProblem(
+                HTTPStatus.SERVICE_UNAVAILABLE, f"the API server is unavailable: {error.message}", {"Retry-After": "1"}
+            ) from error
         if template is None:
             raise HttpProblem(
-                422, f"WorkflowTemplate {name} does not exist in namespace {meta['namespace']}; apply it first"
+                HTTPStatus.UNPROCESSABLE_ENTITY,
+                f"WorkflowTemplate {name} does not exist in namespace {meta['namespace']}; apply it first",
             )
         parameters = (workflow["spec"].get("arguments") or {}).get("parameters") or []
         if errors := parameter_errors(template, {p["name"]: p["value"] for p in parameters if "value" in p}):
-            raise HttpProblem(422, f"invalid parameters for WorkflowTemplate {name}: {'; '.join(errors)}")
+            raise HttpProblem(
+                HTTPStatus.UNPROCESSABLE_ENTITY, f"invalid parameters for WorkflowTemplate {name}: {'; '.join(errors)}"
+            )
         existing_fingerprint = self._store.find(meta["namespace"], run_name) if run_name else None
         if (
             run_name
@@ -185,13 +200,15 @@ class Gateway:
             try:
                 accepted = await self._store.accept(workflow, triggered.dead_letter, triggered.delivery)
             except StoreError as error:
-                raise HttpProblem(503, f"{error}. Nothing was started; try again", {"Retry-After": "5"}) from error
+                raise HttpProblem(
+                    HTTPStatus.SERVICE_UNAVAILABLE, f"{error}. Nothing was started; try again", {"Retry-After": "5"}
+                ) from error
             run_name, duplicate, is_same = accepted.name, not accepted.is_new, accepted.same
         else:
             duplicate, is_same = True, existing_fingerprint == fingerprint(workflow)
         if not is_same:
             raise HttpProblem(
-                409,
+                HTTPStatus.CONFLICT,
                 f"run {run_name} already exists with different parameters; use a new Idempotency-Key to start a new "
                 "run",
                 workflow=run_name,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+from http import HTTPStatus
 from typing import Any
 from urllib.parse import parse_qs
 
@@ -39,7 +40,8 @@ def event(body: bytes, content_type: str, headers: dict[str, list[str]]) -> dict
         body = parse_qs(body.decode(errors="replace")).get("payload", [""])[0].encode()
     elif content_type != "application/json":
         raise bodies.InvalidBody(
-            415, f"content type {content_type[:60]!r} is not supported for GitHub webhooks; use application/json"
+            HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
+            f"content type {content_type[:60]!r} is not supported for GitHub webhooks; use application/json",
         )
     payload = bodies.parse(body)
     for name in _COPIED_HEADERS:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import Any
 
 from tiphys.local.api.client import Kube
@@ -83,7 +84,9 @@ class StatusWriter:
             current = await self._kube.get("pods", meta["name"], meta["namespace"])
             if current["metadata"]["uid"] != meta["uid"]:
                 raise NotFound(
-                    404, "NotFound", f"pod {self._name()} was replaced by another pod with the same name"
+                    HTTPStatus.NOT_FOUND,
+                    "NotFound",
+                    f"pod {self._name()} was replaced by another pod with the same name",
                 ) from None
             self.pod = current
             raise
