@@ -10,8 +10,9 @@ from tiphys.local.api.errors import ApiError
 from tiphys.local.api.registry import by_plural
 from tiphys.local.apiserver.apply import server_side_apply
 from tiphys.local.apiserver.fields import fields_of, from_fields_v1, to_fields_v1
-from tiphys.local.apiserver.patches import JSON, MERGE, STRATEGIC, merge, patched
+from tiphys.local.apiserver.patches import JSON, MERGE, STRATEGIC, patched
 from tiphys.local.apiserver.strategic import strategic_merge
+from tiphys.merge_patch import merge
 
 PODS, CLUSTERS = by_plural("pods"), by_plural("innodbclusters")
 POD: dict[str, Any] = {
@@ -30,7 +31,7 @@ POD: dict[str, Any] = {
 
 @pytest.mark.parametrize(
     ("target", "patch", "result"),
-    [  # These are the examples from RFC 7386, appendix A.
+    [  # These are the examples from RFC 7396, appendix A.
         ({"a": "b"}, {"a": "c"}, {"a": "c"}),
         ({"a": "b"}, {"b": "c"}, {"a": "b", "b": "c"}),
         ({"a": "b"}, {"a": None}, {}),
@@ -43,7 +44,7 @@ POD: dict[str, Any] = {
         ({"a": "foo"}, {"a": {"bb": {"ccc": None}}}, {"a": {"bb": {}}}),
     ],
 )
-def test_merge_patch_matches_rfc_7386(target: Any, patch: Any, result: Any) -> None:
+def test_merge_patch_matches_rfc_7396(target: Any, patch: Any, result: Any) -> None:
     assert merge(target, patch) == result
 
 

@@ -12,6 +12,8 @@ from typing import Any, TypeVar, cast
 
 import yaml
 
+from tiphys.merge_patch import merge
+
 Object = dict[str, Any]
 
 KUSTOMIZATION = "kustomization.yaml"
@@ -79,19 +81,6 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
     return moved
 
 
-def merged(target: Any, patch: Any) -> Any:
-    """Apply a JSON merge patch (RFC 7396), in which null removes a key and lists are replaced."""
-    if not isinstance(patch, dict):
-        return _copy(patch)
-    result = dict(target) if isinstance(target, dict) else {}
-    for key, value in patch.items():
-        if value is None:
-            result.pop(key, None)
-        else:
-            result[key] = merged(result.get(key), value)
-    return result
-
-
 def key_of(one: Object) -> tuple[str, str, str]:
     """Return the group, kind and name, which identify an object within an installation."""
     version = str(one["apiVersion"])
@@ -137,4 +126,4 @@ def _apply(objects: list[Object], patch: Object, folder: Path) -> None:
             name = f"{document['kind']} {document['metadata']['name']}"
             raise KustomizeError(f"{folder}: a patch refers to {name}, which does not exist")
         for index in matches:
-            objects[index] = merged(objects[index], document)
+            objects[index] = merge(objects[index], document)

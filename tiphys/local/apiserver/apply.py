@@ -11,6 +11,7 @@ built-in kinds are merged by a single key (ports by containerPort only). Lists i
 from __future__ import annotations
 
 import copy
+from http import HTTPStatus
 from typing import Any
 
 from tiphys.local.api.errors import ApiError
@@ -27,8 +28,8 @@ from tiphys.local.apiserver.fields import (
     to_fields_v1,
     value_at,
 )
-from tiphys.local.apiserver.patches import merge
 from tiphys.local.apiserver.strategic import strategic_merge
+from tiphys.merge_patch import merge
 
 
 def server_side_apply(
@@ -121,7 +122,7 @@ def _resolve_conflicts(
         "causes": [{"reason": cause.reason, "message": cause.message, "field": cause.field} for cause in causes]
     }
     message = f"Apply failed with {len(causes)} {plural}: {summary}"
-    raise ApiError(409, "Conflict", message, details)
+    raise ApiError(HTTPStatus.CONFLICT, "Conflict", message, details)
 
 
 def _merged(kind: Kind, live: dict[str, Any] | None, desired: dict[str, Any]) -> dict[str, Any]:

@@ -1,8 +1,7 @@
-"""The supported patch types: JSON merge patch (RFC 7386), JSON patch (RFC 6902) and strategic merge patch."""
+"""The supported patch types: JSON merge patch (RFC 7396), JSON patch (RFC 6902) and strategic merge patch."""
 
 from __future__ import annotations
 
-import copy
 from typing import Any
 
 import jsonpatch
@@ -12,6 +11,7 @@ from tiphys.local.api.registry import Kind
 from tiphys.local.apiserver.errors import bad as bad_field
 from tiphys.local.apiserver.errors import bad_request, invalid, unsupported_media
 from tiphys.local.apiserver.strategic import strategic_merge
+from tiphys.merge_patch import merge
 
 MERGE = "application/merge-patch+json"
 JSON = "application/json-patch+json"
@@ -36,19 +36,6 @@ def patched(kind: Kind, obj: dict[str, Any], media: str, patch: Any) -> dict[str
     if media == STRATEGIC and not kind.custom:
         return strategic_merge(obj, patch)
     raise unsupported_media(media, [JSON, MERGE, APPLY] if kind.custom else [JSON, MERGE, STRATEGIC, APPLY])
-
-
-def merge(target: Any, patch: Any) -> Any:
-    """Return the result of applying a JSON merge patch to `target`, which is not modified."""
-    if not isinstance(patch, dict):
-        return copy.deepcopy(patch)
-    merged = dict(target) if isinstance(target, dict) else {}
-    for key, value in patch.items():
-        if value is None:
-            merged.pop(key, None)
-        else:
-            merged[key] = merge(merged.get(key), value)
-    return merged
 
 
 def _json_patch(kind: Kind, obj: dict[str, Any], patch: Any) -> dict[str, Any]:

@@ -1,0 +1,19 @@
+"""JSON merge patch (RFC 7396), in which null removes a key and lists are replaced."""
+
+from __future__ import annotations
+
+import copy
+from typing import Any
+
+
+def merge(target: Any, patch: Any) -> Any:
+    """Return the result of applying a JSON merge patch to `target`, which is not modified."""
+    if not isinstance(patch, dict):
+        return copy.deepcopy(patch)
+    merged = dict(target) if isinstance(target, dict) else {}
+    for key, value in patch.items():
+        if value is None:
+            merged.pop(key, None)
+        else:
+            merged[key] = merge(merged.get(key), value)
+    return merged
