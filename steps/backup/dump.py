@@ -15,11 +15,11 @@ from steps.backup.snapshot import Snapshot
 from steps.backup.workers import Reader, ReaderStopped, TableTask, TaskQueue
 from steps.backup.writer import BackupWriter
 from steps.dumps import ddl_writer, layout
+from steps.dumps.base_names import BaseNames
 from steps.dumps.catalog import NAMESPACE_FIELD, OPERATOR_REQUESTS
 from steps.dumps.columns import decoders
 from steps.dumps.encryption import Cipher, Keyring
 from steps.dumps.histograms import read_histograms
-from steps.dumps.layout import BaseNames
 from steps.dumps.manifest import Manifest
 from steps.dumps.row_reader import TableSource
 from steps.dumps.scope import read_existing_objects

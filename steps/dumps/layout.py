@@ -38,8 +38,6 @@ FOLDER = "backups"
 
 INSTANCE, INSTANCE_SQL, POST_SQL, USERS_SQL, DONE = "@.json", "@.sql", "@.post.sql", "@.users.sql", "@.done.json"
 EXTENSION = "tsv.zst"
-MAX_BASENAME_BYTES = 225
-"""Maximum length of a file name stem. File-based S3 servers limit the full file name, with its suffix, to 255 bytes."""
 
 MULTIFILE = "multifile_schema_ddl"
 """The MySQL Shell capability that a loader needs to read a dump with stored libraries.
@@ -48,11 +46,6 @@ See ``modules/util/dump/capability.cc`` in MySQL Shell 9.3.
 """
 SEPARATE_FILES = ("libraries", "events", "routines")
 """Object types that a multifile dump stores outside a schema's main SQL file, in creation order."""
-_RESERVED_SUFFIXES = (".pre", ".triggers", *(f".{kind}" for kind in SEPARATE_FILES))
-"""Suffixes that an object's base name (file name stem) must not end with.
-
-For example, the SQL file of a table named ``t.triggers`` would collide with the triggers file of table ``t``.
-"""
 
 _PLAIN = re.compile(r"[A-Za-z0-9._~-]")
 _CHUNK = re.compile(r"(?P<base>.+?)@(?P<last>@?)(?P<number>\d+)\.tsv\.zst")
@@ -86,30 +79,6 @@ def escape(name: str) -> str:
     ASCII letters, digits, ``- . _ ~`` and non-ASCII characters are kept. Other characters become ``%XX``.
     """
     return "".join(c if ord(c) > 127 or _PLAIN.match(c) else f"%{ord(c):02X}" for c in name)
-
-
-class BaseNames:
-    """Assigns each object a unique, escaped base name (file name stem) of at most `MAX_BASENAME_BYTES`."""
-
-    def __init__(self) -> None:
-        # Reserve "tiphys", because a schema with this base name would overwrite the manifest, tiphys.json.
-        self._used: set[str] = {"tiphys"}
-        self._counter = 0
-
-    def of(self, *names: str) -> str:
-        """Return the file name stem of a schema, a table (schema, table) or a partition (schema, table, partition)."""
-        base = "@".join(escape(name) for name in names)
-        # Compare file names in lower case, because names that differ only in case collide on some file systems.
-        while (
-            len(base.encode()) > MAX_BASENAME_BYTES
-            or base.lower() in self._used
-            or base.lower().endswith(_RESERVED_SUFFIXES)
-        ):
-            number = str(self._counter)
-            self._counter += 1
-            base = base.encode()[: MAX_BASENAME_BYTES - len(number)].decode(errors="ignore") + number
-        self._used.add(base.lower())
-        return base
 
 
 def parse_chunk_name(file: str) -> Chunk | None:

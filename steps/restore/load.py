@@ -13,6 +13,7 @@ from steps.declare import parameter
 from steps.dumps import restore_state
 from steps.dumps.manifest import MANIFEST
 from steps.dumps.metadata import NEVER_RESTORED, RestorePlan, TablePlan, read_plan
+from steps.dumps.restore_resume import find_resumable
 from steps.dumps.restore_state import LOCK, Restore
 from steps.dumps.scope import ExistingObjects, read_existing_objects
 from steps.dumps.source import Source
@@ -251,12 +252,7 @@ def release_of(version: str) -> tuple[int, int]:
 def check_empty(connection: Any, plan: RestorePlan, invisible_key: bool) -> None:
     """Raise Refused if the cluster has user schemas, unless they belong to an interrupted run of this restore."""
     existing = read_existing_objects(connection)
-    if (
-        restore_state.find_resumable(
-            restore_state.read_restores(connection), existing, plan, "", invisible_key, replace=True
-        )
-        is None
-    ):
+    if find_resumable(restore_state.read_restores(connection), existing, plan, "", invisible_key, replace=True) is None:
         _refuse_other_schemas(existing)
 
 
@@ -276,7 +272,7 @@ def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreO
     missing_tables = {
         item.name for restore in own for item in read_missing(connection, restore.id) if item.kind == "table"
     }
-    resumable = restore_state.find_resumable(
+    resumable = find_resumable(
         restores, existing, plan, options.workflow, options.invisible_key, options.replace, missing_tables
     )
     if resumable is not None:

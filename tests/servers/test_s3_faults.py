@@ -19,11 +19,11 @@ from botocore.exceptions import ClientError
 from s3_faults import ALWAYS, Fault, Proxy, Server, bucket_of, retries
 
 from steps.errors import StepError, Temporary
-from steps.s3 import bucket as objects
 from steps.s3 import retry
 from steps.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
 from steps.s3.download import ObjectStream
 from steps.s3.retry import translate_errors
+from steps.s3.upload import SEND_BYTES, check_crc32
 
 PART = 5 * 1024 * 1024
 CONTENT = os.urandom(400_000)
@@ -203,10 +203,10 @@ def test_corrupted_upload_is_rejected_and_sent_again(
 
 def test_checksum_mismatch_is_a_temporary_error() -> None:
     sent = Bucket(None, "tiphys").crc32_argument(b"x")
-    objects.check_crc32("x", sent, {"ChecksumCRC32": sent["ChecksumCRC32"]})
-    objects.check_crc32("x", sent, {})
+    check_crc32("x", sent, {"ChecksumCRC32": sent["ChecksumCRC32"]})
+    check_crc32("x", sent, {})
     with pytest.raises(Temporary, match="x was corrupted in transit"):
-        objects.check_crc32("x", sent, {"ChecksumCRC32": "AAAAAA=="})
+        check_crc32("x", sent, {"ChecksumCRC32": "AAAAAA=="})
 
 
 def test_aborted_upload_leaves_nothing(bucket: Bucket, direct: Bucket, proxy: Proxy) -> None:
@@ -317,7 +317,7 @@ def test_body_is_sent_in_blocks_so_that_the_timeout_applies_to_each(
     proxy.meet(Fault("PUT", drip=50_000))
     upload(bucket)
     assert same(direct.get("x"), LARGE)
-    assert max(sent) <= objects.SEND_BYTES < PART and sum(sent) > len(LARGE)
+    assert max(sent) <= SEND_BYTES < PART and sum(sent) > len(LARGE)
 
 
 def test_proxy_forwards_error_responses(bucket: Bucket, proxy: Proxy) -> None:

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from steps.dumps import server_schema
+from steps.dumps.base_names import BaseNames
 from steps.dumps.layout import (
-    BaseNames,
     Chunk,
     Done,
     Histogram,
