@@ -266,7 +266,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: watch
                 data:
-                  defaults: '{"at": "Sentinel.UNSET", "grace-seconds": "0", "ready-since": "Sentinel.UNSET"}'
+                  defaults: '{"at": "", "grace-seconds": "0", "ready-since": ""}'
                   template: dispatch-failure
       rateLimit:
         requestsPerUnit: 5
@@ -293,7 +293,7 @@ spec:
               src:
                 dataKey: body.at
                 dependencyName: dispatch-failure
-                value: Sentinel.UNSET
+                value: ''
             - dest: spec.arguments.parameters.3.value
               src:
                 dataKey: body.grace-seconds
@@ -303,7 +303,7 @@ spec:
               src:
                 dataKey: body.ready-since
                 dependencyName: dispatch-failure
-                value: Sentinel.UNSET
+                value: ''
             - dest: metadata.name
               src:
                 dataKey: run

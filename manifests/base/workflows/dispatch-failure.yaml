@@ -17,21 +17,21 @@ spec:
       - name: pod
         description: Name of the server's pod.
       - name: change
-        description: Change that was observed.
+        description: Observed change in the pod's state.
         enum:
           - stopped
           - deleted
           - evicted
           - node-lost
       - name: at
-        description: Time of the change, or the pod's deletionTimestamp. The default is now.
-        value: Sentinel.UNSET
+        description: Time of the pod's state change, or its deletionTimestamp. The default is now.
+        value: ''
       - name: grace-seconds
         description: Grace period of a deleted pod, in seconds. It is subtracted from `at` to get the time of the deletion.
         value: "0"
       - name: ready-since
         description: Time when the pod last became ready. Empty if the pod was not ready before the change.
-        value: Sentinel.UNSET
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: dispatch-failure

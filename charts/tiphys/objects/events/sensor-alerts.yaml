@@ -267,7 +267,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: watch
                 data:
-                  defaults: '{"at": "Sentinel.UNSET", "grace-seconds": "0", "ready-since": "Sentinel.UNSET"}'
+                  defaults: '{"at": "", "grace-seconds": "0", "ready-since": ""}'
                   template: dispatch-failure
       rateLimit:
         requestsPerUnit: 5
@@ -294,7 +294,7 @@ spec:
               src:
                 dataKey: body.at
                 dependencyName: dispatch-failure
-                value: Sentinel.UNSET
+                value: ''
             - dest: spec.arguments.parameters.3.value
               src:
                 dataKey: body.grace-seconds
@@ -304,7 +304,7 @@ spec:
               src:
                 dataKey: body.ready-since
                 dependencyName: dispatch-failure
-                value: Sentinel.UNSET
+                value: ''
             - dest: metadata.name
               src:
                 dataKey: run

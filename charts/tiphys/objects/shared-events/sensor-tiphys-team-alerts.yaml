@@ -271,7 +271,7 @@ spec:
                     tiphys.dev/undelivered: watch
                   namespace: '@NAMESPACE@'
                 data:
-                  defaults: '{"at": "Sentinel.UNSET", "grace-seconds": "0", "ready-since": "Sentinel.UNSET"}'
+                  defaults: '{"at": "", "grace-seconds": "0", "ready-since": ""}'
                   template: dispatch-failure
       rateLimit:
         requestsPerUnit: 5
@@ -298,7 +298,7 @@ spec:
               src:
                 dataKey: body.at
                 dependencyName: dispatch-failure
-                value: Sentinel.UNSET
+                value: ''
             - dest: spec.arguments.parameters.3.value
               src:
                 dataKey: body.grace-seconds
@@ -308,7 +308,7 @@ spec:
               src:
                 dataKey: body.ready-since
                 dependencyName: dispatch-failure
-                value: Sentinel.UNSET
+                value: ''
             - dest: metadata.name
               src:
                 dataKey: run
