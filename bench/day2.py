@@ -26,8 +26,8 @@ from pathlib import Path
 from typing import Any
 
 import click
-from chaos import commit
 from chaos_parts.platform import Platform, Stuck
+from chaos_parts.rounds import commit
 
 from steps.errors import StepError
 from steps.kube.pods import is_ready
