@@ -142,6 +142,16 @@ class Connection(MySQLConnection):
         ):
             raise self._socket.rejection("would be reached without TLS")
 
+    def cursor(self, *arguments: Any, **options: Any) -> Any:
+        """Return a cursor. Unlike the driver, do not ping the server first if the cursor is of the default type.
+
+        The ping would double the round trips of every statement. A lost connection makes the statement itself fail.
+        """
+        if arguments or options:
+            return super().cursor(*arguments, **options)
+        self.handle_unread_result()
+        return cursor.MySQLCursor(self)
+
     def _handle_load_data_infile(
         self, filename: str, read_timeout: int | None = None, write_timeout: int | None = None
     ) -> Any:
