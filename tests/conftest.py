@@ -16,6 +16,7 @@ from typing import Any
 import botocore.session
 import hypothesis
 import pytest
+from memory_folder import use_memory_for_temporary_files
 from waiting import FastClock
 
 from steps.polling import use_clock
@@ -61,6 +62,9 @@ def pytest_configure(config: pytest.Config) -> None:
     if not hasattr(config, "workerinput"):
         os.environ[MARK] = str(os.getpid())
         config.pluginmanager.register(WholeRun())
+        # Soak tests stay on disk, because some of them write much more data.
+        if config.option.markexpr == "not soak":
+            use_memory_for_temporary_files()
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:

@@ -45,6 +45,7 @@ innodb_log_writer_threads=OFF
 innodb_sync_spin_loops=0
 performance_schema_digests_size=0
 performance_schema_error_size=0
+performance_schema_max_memory_classes=0
 performance_schema_events_stages_history_long_size=0
 performance_schema_events_statements_history_long_size=0
 performance_schema_events_transactions_history_long_size=0
@@ -59,6 +60,11 @@ REGISTER = (
     f" VALUES ('{GROUP}', %s, %s, %s, '{{}}')"
 )
 """SQL that registers a member. Its parameters are the address, the server UUID and the name."""
+METADATA_LAYOUT = (
+    "SELECT table_name, column_name, column_type FROM information_schema.columns"
+    f" WHERE table_schema = '{SCHEMA}' ORDER BY 1, 2"
+)
+"""SQL that shows whether a test has changed the tables and views of the cluster metadata."""
 FORGET = f"DELETE FROM {SCHEMA}.instances WHERE mysql_server_uuid = %s"
 
 
@@ -70,6 +76,7 @@ class Server:
         self.seeds = ",".join(f"127.0.0.1:{each}" for each in ports)
         self.group_port = port
         self.process: subprocess.Popen[bytes] | None = None
+        self.metadata_layout: list[tuple[Any, ...]] | None = None
         mysql_packages.copy_data(folder / "data")
         (folder / "my.cnf").write_text(SETTINGS)
 
@@ -193,8 +200,10 @@ def mysql_group(folder: Path, addresses: list[str]) -> Iterator[list[Server]]:
 def register(servers: list[Server]) -> None:
     """Register all members in the cluster metadata through the first server, as the operator does."""
     connection = servers[0].connect()
-    for statement in schema_statements():
-        query(connection, statement)
+    if query(connection, METADATA_LAYOUT) != servers[0].metadata_layout:
+        for statement in schema_statements():
+            query(connection, statement)
+        servers[0].metadata_layout = query(connection, METADATA_LAYOUT)
     members = "SELECT member_host, member_id FROM performance_schema.replication_group_members"
     for host, uuid in query(connection, members):
         query(connection, REGISTER, [host, uuid, host])
@@ -217,13 +226,17 @@ def group_as_new(servers: list[Server]) -> None:
 
 
 def as_new(server: Server) -> None:
-    """Reset a primary: drop the schemas and accounts that tests created, and recreate the cluster metadata."""
+    """Reset a primary: drop the schemas and accounts that tests created, and reset the cluster metadata."""
     connection = server.connect()
     query(connection, "SET GLOBAL super_read_only = OFF")
     query(connection, "SET GLOBAL local_infile = ON")
     query(connection, "SET foreign_key_checks = 0")
     for (schema,) in query(connection, "SHOW DATABASES"):
-        if schema not in ("mysql", "sys", "information_schema", "performance_schema"):
+        if schema == SCHEMA and query(connection, METADATA_LAYOUT) == server.metadata_layout:
+            # Deleting the rows is much cheaper than creating the tables and views again.
+            for table, _ in query(connection, f"SHOW FULL TABLES FROM {SCHEMA} WHERE table_type = 'BASE TABLE'"):
+                query(connection, f"DELETE FROM {SCHEMA}.{table}")
+        elif schema not in ("mysql", "sys", "information_schema", "performance_schema"):
             query(connection, f"DROP SCHEMA `{schema.replace('`', '``')}`")
     for user, host in query(connection, "SELECT user, host FROM mysql.user"):
         if user not in ("root", ROOT.user, REPLICATION.user) and not user.startswith("mysql."):

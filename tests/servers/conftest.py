@@ -14,6 +14,7 @@ from recovery_help import archive_bucket, copy, second_server, source
 from rerun_help import pytest_runtest_setup
 from server_fixtures import api, bucket, empty_bucket, faulty, kube, moto_client, own_api
 
+from steps.mysql.driver import tls_context
 from tiphys.local.s3.programs import find_versitygw
 
 __all__ = [
@@ -43,10 +44,16 @@ LONGEST = (
 )
 """Test groups that are scheduled first, so that the run does not end with one worker busy and the others idle."""
 VERSITYGW_READY = "TIPHYS_TESTS_VERSITYGW_READY"
-"""Environment variable that is set only by the main process, so that all workers collect tests in the same order."""
+"""Environment variable that states whether versitygw was built when the run started.
+
+Only the main process sets it, so that all workers collect the tests in the same order.
+"""
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    # MySQL prefers the P-384 curve, which nearly doubles the CPU time of each of about 20,000 TLS handshakes.
+    # Steps that run in their own process, as in the scenarios, still offer all curves.
+    tls_context().set_ecdh_curve("prime256v1")
     if not hasattr(config, "workerinput"):
         os.environ[VERSITYGW_READY] = "yes" if find_versitygw() else ""
 
