@@ -282,7 +282,7 @@ def read_archive(bucket: Bucket, prefix: str) -> Archive:
         DamagedArchive: Its history.json cannot be read.
     """
     # If a binlog history was started under the bucket's key prefix, read it only from there.
-    # An unrelated binlog history outside the key prefix could have the same name and piece numbers.
+    # A folder of the same name outside the key prefix may belong to another cluster, whose files must not be mixed in.
     if bucket.unprefixed is not None and list(bucket.own.keys(prefix + HISTORY)) == [prefix + HISTORY]:
         bucket = bucket.own
     return Archive(bucket, _read(bucket, prefix + HISTORY, History.parse))

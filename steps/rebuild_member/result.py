@@ -109,8 +109,8 @@ def verify(topology: Topology, pod: str, credentials: Credentials) -> MemberComp
     failure = f"{pod} was rebuilt and is ONLINE, so Routers send reads to it, but"
     if errant := missing_on(primary, held_gtids(member.address, pod, credentials), credentials):
         raise VerdictFail(
-            f"{failure} it has {describe_gtids(errant)} that the primary lacks. Run check-cluster to see whether its "
-            f"donor has them too, then run {NAME} for each member that does."
+            f"{failure} it has {describe_gtids(errant)} that the primary lacks. Run check-cluster to see whether "
+            f"other members also have these transactions, and run {NAME} for each such member."
         )
     for _ in poll(COMPARE_SECONDS, interval=5.0):
         comparison = compare_members(topology, credentials)

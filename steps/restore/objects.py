@@ -112,8 +112,8 @@ def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) ->
 def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]]:
     """Return each view with its schema, ordered so that dependent views come before the views they use.
 
-    MySQL cannot create a view on top of a view whose definer does not exist. In this order, a dependent view is created
-    while the underlying view is still a placeholder, which almost always works.
+    MySQL cannot create a view on top of a view whose definer does not exist. The restore first creates a placeholder
+    for every view. With this order, each view is built on placeholders, which almost always avoids that error.
     """
     views = {
         (schema.name, view.name.removeprefix(f"{schema.name}.")): view for schema in schemas for view in schema.views

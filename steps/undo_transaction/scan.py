@@ -31,10 +31,11 @@ _RowChange = tuple[KeyedImage | None, KeyedImage | None, bytes | None]
 
 
 class Batch(NamedTuple):
-    """A committed batch of an undo.
+    """One transaction that an undo-transaction run has committed.
 
-    `run` is the name of the undo's progress table, which gets one row per batch. `undoes` is the GTID set that the
-    undo was asked to reverse.
+    Attributes:
+        run: Name of the table in which the run records its progress, with one row per batch.
+        undoes: The GTID set that the run was asked to reverse.
     """
 
     gtid: Gtid

@@ -35,8 +35,8 @@ def exists(connection: Any) -> bool:
 def prepare(connection: Any, run: str) -> None:
     """Create `tiphys.ledger` if it is missing, and remove any rows from an earlier attempt of this run.
 
-    If the existing table is kept as evidence that members have diverged, it is renamed and a new one is created.
-    Renaming preserves the differing rows on each member.
+    An earlier run may have marked the table as evidence that members have diverged. In that case, rename the table,
+    which preserves the differing rows on each member, and create a new one.
     """
     with _exclusive(connection):
         _create(connection)

@@ -32,7 +32,7 @@ class Sung:
 @target_options
 @option("--workflow", required=True, help="Filled in.")
 @option("--verses", type=click.IntRange(1, 9), default=2, help="How many verses.")
-@option("--voice", type=click.Choice(["alto", "bass"]), default="alto", help="Which voice.")
+@option("--voice", type=click.Choice(["alto", "bass"]), default="alto", help="Voice that sings the song.")
 @option("--aloud", type=click.BOOL, default=True, help="Or not.")
 @input_file("--text", "text.txt", help="What.")
 def sing(namespace: str, cluster: str, workflow: str, verses: int, voice: str, aloud: bool, text: Path) -> Sung:
@@ -141,7 +141,7 @@ def test_the_form_comes_from_the_options(template: dict[str, Any]) -> None:
     assert form["verses"]["value"] == "2"
     assert form["voice"]["enum"] == ["alto", "bass"]
     assert (form["aloud"]["value"], form["aloud"]["enum"]) == ("true", ["true", "false"])
-    assert form["voice"]["description"] == "Which voice."
+    assert form["voice"]["description"] == "Voice that sings the song."
 
 
 def test_container_receives_every_option_as_an_argument(template: dict[str, Any]) -> None:
@@ -210,7 +210,7 @@ def test_conflicting_definitions_of_a_parameter_are_rejected() -> None:
 def test_option_without_a_default_is_empty_in_the_form_and_none_in_the_step() -> None:
     @step("hum")
     @option("--verses", type=click.IntRange(1, 9), help="How many verses.")
-    @option("--voice", type=click.Choice(["alto", "bass"]), help="Which voice.")
+    @option("--voice", type=click.Choice(["alto", "bass"]), help="Voice that sings the song.")
     @option("--title", help="Any text.")
     def hum(verses: int | None, voice: str | None, title: str | None) -> None:
         """Hum a song."""

@@ -80,7 +80,8 @@ def _metadata() -> Object:
 def _with_placeholders(node: Any, key: str = "") -> Any:
     """Return a copy with placeholders for the step image and the Secret names."""
     if isinstance(node, dict) and node.get("resources") == ["secrets"] and node.get("resourceNames") == [NOTIFY_SECRET]:
-        # Replace the notification Secret's name only in RBAC rules, because a ServiceAccount and a Role share the name.
+        # Replace the notification Secret's name only in RBAC rules.
+        # A ServiceAccount and a Role have the same name as that Secret, and they must keep it.
         # The notification step needs no placeholder, because it reads the Secret's name from tiphys-settings.
         return {**node, "resourceNames": ["@NOTIFY_SECRET@"]}
     if isinstance(node, dict):

@@ -56,7 +56,7 @@ def repository(kube: Kube, objects: list[Object]) -> Iterator[Finding]:
 
 
 def for_helm(finding: Finding) -> Finding:
-    """Return the finding with advice that refers to Helm chart values instead of `tiphys install` options."""
+    """Rewrite a finding's advice so that it refers to Helm chart values instead of `tiphys install` options."""
     if finding.check not in _HELM_VALUES or not any("install " in line for line in finding.fix):
         return finding
     kept = tuple(line for line in finding.fix if finding.check == check_step_image.CHECK and "install " not in line)

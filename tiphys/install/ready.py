@@ -14,7 +14,7 @@ Object = dict[str, Any]
 
 PAUSE_SECONDS = 1.0
 _DEPLOYED = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}
-"""For each kind, the label in which Argo Events records the name of a Deployment's EventSource or Sensor."""
+"""Labels that Argo Events sets on a Deployment. Their value is the name of its EventSource or Sensor."""
 _POD_LABELS = {"EventBus": "eventbus-name", **_DEPLOYED}
 SETTLE_SECONDS = 10.0
 """How long new pods must stay ready before the install succeeds.

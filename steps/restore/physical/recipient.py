@@ -125,7 +125,7 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
             query(connection, f"DROP USER {sql_account(account)}")
         for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
             # A secondary reports an event as REPLICA_SIDE_DISABLED, unless it created the event as the primary.
-            # Take each event's status from the manifest, because the backup may come from a secondary.
+            # The backup may come from a secondary, so read from its manifest which scheduled events were enabled.
             if event[2].endswith("SIDE_DISABLED") or (event[2] == "ENABLED" and event[:2] not in enabled):
                 alter_event(target, event, "ENABLE" if event[:2] in enabled else "DISABLE")
 
