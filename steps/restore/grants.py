@@ -40,10 +40,11 @@ def grant_privileges(target: Target, plan: RestorePlan, accounts: Sequence[str],
         allow_partial_revokes(target)
     tables = {(table.meta.schema.lower(), table.meta.table.lower()) for table in plan.tables}
     restored = []
-    with target.session() as connection:
-        for account, group in groupby(todo, key=lambda s: s.name):
-            if _grant(connection, account, list(group), tables, missing):
-                restored.append(account)
+    if todo:
+        with target.session() as connection:
+            for account, group in groupby(todo, key=lambda s: s.name):
+                if _grant(connection, account, list(group), tables, missing):
+                    restored.append(account)
     log("accounts-restored", accounts=restored)
 
 

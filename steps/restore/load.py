@@ -361,7 +361,9 @@ def _run_phases(
         with target.session() as worker:
             create(worker, plan, missing)
     grant_privileges(target, plan, state.accounts or [], missing)
-    with target.session() as worker:
-        displaced_tables.restore_grants(worker, displaced_tables.read_displaced(connection, state))
-    if not options.accept_missing and displaced_tables.read_displaced(connection, state).schemas:
+    aside = displaced_tables.read_displaced(connection, state)
+    if aside.of("grant"):
+        with target.session() as worker:
+            displaced_tables.restore_grants(worker, aside)
+    if not options.accept_missing and aside.schemas:
         refuse_incomplete(connection, state)

@@ -24,6 +24,9 @@ from steps.restore.rows import Target, load_rows
 from steps.restore.staging import StagedTable
 from steps.restore.unlogged import unlogged_load
 
+ROWS_PER_CONNECTION, TABLES_PER_CONNECTION = 50_000, 20
+"""Amounts of work that justify one more connection for counting rows."""
+
 
 def load_tables(
     connection: Any,
@@ -97,8 +100,10 @@ def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str,
                     )
         return mismatches
 
+    useful = 1 + sum(loaded_counts.values()) // ROWS_PER_CONNECTION + len(tables) // TABLES_PER_CONNECTION
+    connections = min(parallel, useful, len(tables))
     with ThreadPoolExecutor(parallel) as pool:
-        parts = [largest[first::parallel] for first in range(min(parallel, len(largest)))]
+        parts = [largest[first::connections] for first in range(connections)]
         wrong = [message for mismatches in pool.map(count, parts) for message in mismatches]
     if wrong and isinstance(tables[0], StagedTable):
         raise StepError(f"Row counts do not match: {join_names(wrong)}. Restore from a different backup.")

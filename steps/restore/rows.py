@@ -87,10 +87,19 @@ class Target:
                 # Turn strict mode off to accept tables that were created by older releases or with other settings.
                 f" innodb_strict_mode=OFF, lc_messages='en_US', max_error_count={_MAX_WARNINGS}",
             )
-            # Check that the variable exists before setting it, because it was added in MySQL 8.4.
-            if query(connection, "SHOW VARIABLES LIKE 'restrict_fk_on_non_standard_key'"):
-                query(connection, "SET SESSION restrict_fk_on_non_standard_key=OFF")
+            _allow_non_standard_keys(connection)
             yield connection
+
+
+def _allow_non_standard_keys(connection: Any) -> None:
+    """Accept foreign keys to non-unique or partial keys. Before MySQL 8.4, the server always accepts them."""
+    import mysql.connector
+
+    try:
+        query(connection, "SET SESSION restrict_fk_on_non_standard_key=OFF")
+    except mysql.connector.Error as error:
+        if error.errno != mysql.connector.errorcode.ER_UNKNOWN_SYSTEM_VARIABLE:
+            raise
 
 
 class RowsRefused(StepError):
@@ -121,13 +130,12 @@ def load_rows(
     """
     with target.session() as connection:
         plan = with_known_time_zones(connection, plan, missing)
+        unfinished = restore_state.unfinished_chunks(connection, restore)
+        group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
     # Index the tables by their names in the backup, because the chunks do not use the staging names.
     filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
     statements = {name: load_statements_for(table) for name, table in filled.items()}
     zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
-    with target.session() as connection:
-        unfinished = restore_state.unfinished_chunks(connection, restore)
-        group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
     limit = min(TRANSACTION_BYTES, group_limit // 8)
     todo = [chunk for chunk in plan.chunks if chunk.file in unfinished]
     # Start with the largest chunks, so that all connections finish at about the same time.
