@@ -225,8 +225,9 @@ def read_plan(
         Refused: The dump requires a capability of a newer MySQL Shell that Tiphys does not support.
     """
     reader = _MetadataReader(source)
-    fingerprint = hashlib.sha256(read_all(source, layout.INSTANCE)).hexdigest()
-    instance = layout.Instance.parse(reader.read(layout.INSTANCE))
+    content = reader.read(layout.INSTANCE)
+    fingerprint = hashlib.sha256(content).hexdigest()
+    instance = layout.Instance.parse(content)
     if _version(instance.version) > _version(layout.VERSION):
         raise InvalidDump(
             f"{source.place} uses dump format {instance.version}, but this version of Tiphys reads only up to "

@@ -75,9 +75,10 @@ def recover(
         if state and state.done and workflow and state.workflow == workflow:
             return RestoreOutputs(**state.outputs)
         check_limits(connection, plan)
-        script = None
+        script = original = None
         if state is None or state.done:
-            dump = with_variables(_check_cluster(connection, source, plan, invisible_key), later_settings or {})
+            original = _check_cluster(connection, source, plan, invisible_key)
+            dump = with_variables(original, later_settings or {})
             script = foresee(plan, dump, target.credentials.user, invisible_key, accept_missing)
             prepare_cluster(target, dump, replay=True, accept_missing=accept_missing)
             state = RecoveryState(backup=plan.backup.name, workflow=workflow, settings={})
@@ -88,7 +89,8 @@ def recover(
         temporary_settings.persist(target, {name: during[name] for name in during if name in state.settings})
         _check_progress(connection, plan, state)
         if not state.outputs:
-            script = script or foresee(plan, read_plan(source), target.credentials.user, invisible_key, accept_missing)
+            original = original or read_plan(source)
+            script = script or foresee(plan, original, target.credentials.user, invisible_key, accept_missing)
             loaded = restore_from(
                 source,
                 target,
@@ -100,6 +102,7 @@ def recover(
                 parallel=parallel,
                 workflow=state.workflow or LOCK,
                 accept_missing=accept_missing,
+                plan=original,
             )
             state.outputs = asdict(loaded)
             state.save(connection)
