@@ -47,8 +47,13 @@ class Scope:
 
 
 def read_existing_objects(connection: Any) -> ExistingObjects:
+    """Return all schemas and their tables, except the several hundred tables that only describe the server."""
     schemas = query(connection, "SELECT schema_name FROM information_schema.schemata")
-    tables = query(connection, "SELECT table_schema, table_name FROM information_schema.tables")
+    tables = query(
+        connection,
+        "SELECT table_schema, table_name FROM information_schema.tables"
+        " WHERE table_schema NOT IN ('information_schema', 'performance_schema', 'sys')",
+    )
     return ExistingObjects(
         frozenset(str(row[0]) for row in schemas), frozenset((str(schema), str(table)) for schema, table in tables)
     )

@@ -6,7 +6,7 @@ Only the variables listed here are recorded. All are switches, numbers or keywor
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
@@ -93,10 +93,17 @@ class SourceSettings:
         return cls(variables, plugins, *lists)
 
 
+def read_variables(connection: Any, names: Collection[str]) -> dict[str, str]:
+    """Return the global values of the variables in `names`, omitting those that the server does not have."""
+    if not names:
+        return {}
+    sql = f"SHOW GLOBAL VARIABLES WHERE variable_name IN ({', '.join(['%s'] * len(names))})"
+    return dict(query(connection, sql, list(names)))
+
+
 def read_settings(connection: Any) -> SourceSettings:
-    variables = {name: value for name, value in query(connection, "SHOW GLOBAL VARIABLES") if name in DEFAULTS}
     return SourceSettings(
-        variables,
+        read_variables(connection, DEFAULTS),
         {name: Plugin(kind, library) for name, kind, library in query(connection, _PLUGINS)},
         tuple(urn for (urn,) in query(connection, "SELECT component_urn FROM mysql.component ORDER BY component_id")),
         tuple(sorted(row[0].upper() for row in query(connection, "SHOW PRIVILEGES"))),

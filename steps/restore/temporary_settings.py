@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 from steps.binlogs.recovery_state import RecoveryState
 from steps.binlogs.replay import executed, remove_channel
+from steps.dumps.source_settings import read_variables
 from steps.errors import Temporary
 from steps.log import log
 from steps.mysql.connection import query
@@ -29,7 +30,8 @@ def remember(connection: Any, state: RecoveryState, names: Iterable[str]) -> Non
 
     A variable is skipped if it is already saved, or if the server lacks it or reports it as DISABLED.
     """
-    current = dict(query(connection, "SHOW GLOBAL VARIABLES"))
+    names = list(names)
+    current = read_variables(connection, names)
     persisted = dict(query(connection, "SELECT variable_name, 1 FROM performance_schema.persisted_variables"))
     for name in names:
         if name not in state.settings and (value := current.get(name, "DISABLED")) != "DISABLED":
