@@ -31,6 +31,8 @@ from steps.verify_backup.record import ObjectCounts, TableResult
 READ_TIMEOUT_SECONDS = 4 * 3600.0
 """Timeout per statement. CHECK TABLE returns nothing until it has read the whole table."""
 
+_SERVER = "the scratch cluster"
+
 
 @dataclass
 class _TableFindings:
@@ -70,19 +72,28 @@ def compare_tables(target: Target, plan: RestorePlan, manifest: Manifest, parall
     tasks = [task for table in plan.tables for task in _tasks(table, manifest, lock, advance)]
     # Start with the largest tasks, so that all connections finish at about the same time.
     tasks.sort(key=lambda task: task.size, reverse=True)
-    stopped = threading.Event()
+    pending, stopped = iter(tasks), threading.Event()
 
-    def run(task: _Task) -> None:
-        if stopped.is_set():
-            return
+    def take() -> _Task | None:
+        with lock:
+            return None if stopped.is_set() else next(pending, None)
+
+    def work() -> None:
         try:
-            _run(target, task, found[task.table], lock)
+            while task := take():
+                with session(
+                    target.host, target.port, target.credentials, what=_SERVER, read_timeout=READ_TIMEOUT_SECONDS
+                ) as connection:
+                    # Reconnect after a failed task, because it may have left unread rows on the connection.
+                    while _run(connection, task, found[task.table], lock) and (task := take()):
+                        # Reset the session, because a task can change the SQL mode and the time zone.
+                        connection.cmd_reset_connection()
         except BaseException:
             stopped.set()
             raise
 
     with ThreadPoolExecutor(parallel) as pool:
-        jobs = [pool.submit(run, task) for task in tasks]
+        jobs = [pool.submit(work) for _ in range(parallel)]
         wait(jobs, return_when=FIRST_EXCEPTION)
         for job in jobs:
             job.result()
@@ -168,28 +179,25 @@ def _compare_chunk(
     return work
 
 
-def _run(target: Target, task: _Task, found: _TableFindings, lock: threading.Lock) -> None:
-    """Run a task on a new connection. Record permanent errors as findings, and raise temporary errors."""
+def _run(connection: Any, task: _Task, found: _TableFindings, lock: threading.Lock) -> bool:
+    """Run a task, and return whether it finished. Record permanent errors as findings, and raise temporary errors."""
     import mysql.connector
 
     started = time.monotonic()
-    server_name = "the scratch cluster"
-    with session(
-        target.host, target.port, target.credentials, what=server_name, read_timeout=READ_TIMEOUT_SECONDS
-    ) as connection:
-        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
-        try:
-            task.work(connection, found)
-        except (mysql.connector.Error, StepError) as error:
-            translated = (
-                error if isinstance(error, StepError) else translate_error(error, server_name, target.credentials.user)
-            )
-            if isinstance(translated, Temporary):
-                raise
-            with lock:
-                found.bad.append(f"cannot be read: {error}")
-    with lock:
-        found.seconds += time.monotonic() - started
+    query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
+    try:
+        task.work(connection, found)
+    except (mysql.connector.Error, StepError) as error:
+        translated = error if isinstance(error, StepError) else translate_error(error, _SERVER, connection.user)
+        if isinstance(translated, Temporary):
+            raise
+        with lock:
+            found.bad.append(f"cannot be read: {error}")
+        return False
+    finally:
+        with lock:
+            found.seconds += time.monotonic() - started
+    return True
 
 
 def _table_result(table: TablePlan, found: _TableFindings) -> TableResult:
