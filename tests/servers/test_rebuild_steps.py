@@ -298,6 +298,6 @@ def test_ready_pod_and_online_member_are_not_enough_without_correct_metadata(kub
         try:
             catch_up(group)
             with pytest.raises(TimedOut, match=fault):
-                rebuild(plan, seconds=30)
+                rebuild(plan, seconds=10)
         finally:
             query(connection, *repair)
