@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    import jinja2
 
 
 @dataclass(frozen=True)
@@ -29,13 +33,18 @@ def render(template: Path, context: Mapping[str, Any]) -> str:
 
     The base template requires `verdict`, `mark`, `sentence`, `tiles` and `program` in `context`.
     """
+    return _environment(template.parent).get_template(template.name).render(**context)
+
+
+@functools.cache
+def _environment(folder: Path) -> jinja2.Environment:
+    """Return the environment for the templates in `folder`. It compiles a template again only if the file changes."""
     import jinja2
 
-    environment = jinja2.Environment(
-        loader=jinja2.FileSystemLoader([template.parent, Path(__file__).parent]),
+    return jinja2.Environment(
+        loader=jinja2.FileSystemLoader([folder, Path(__file__).parent]),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    return environment.get_template(template.name).render(**context)
