@@ -27,6 +27,11 @@ NAMESPACE = "tiphys"
 _FIRST_KEYS = ("apiVersion", "kind", "metadata", "name", "spec")
 _AMBIGUOUS = re.compile(r"[-+.\d].*|~|=|<<|null|true|false|yes|no|on|off|y|n", re.IGNORECASE)
 """Strings that a YAML parser might read as a number, date, boolean or null. Go's parser reads `y` as true."""
+_WRITTEN: dict[str, str] = {}
+"""Results of `as_yaml`, by the `repr` of the value.
+
+`tiphys render` renders the project twice if a file changes, and PyYAML's fast C emitter cannot indent lists.
+"""
 
 
 class _Dumper(yaml.SafeDumper):
@@ -62,7 +67,10 @@ def ordered(value: Any) -> Any:
 
 def as_yaml(value: Any) -> str:
     """Return `value` as deterministic YAML."""
-    return yaml.dump(ordered(value), Dumper=_Dumper, sort_keys=False, width=1000, allow_unicode=True)
+    value = ordered(value)
+    if (key := repr(value)) not in _WRITTEN:
+        _WRITTEN[key] = yaml.dump(value, Dumper=_Dumper, sort_keys=False, width=1000, allow_unicode=True)
+    return _WRITTEN[key]
 
 
 def built() -> Iterator[tuple[str, str, dict[str, Any]]]:

@@ -8,7 +8,7 @@ from typing import Any
 from roles_help import may
 
 from tiphys import rights
-from tiphys.rendering import Rendering
+from tiphys.install import kustomize
 
 BASE = Path(__file__).parents[2] / "manifests" / "base"
 
@@ -50,7 +50,7 @@ def test_permission_granted_by_two_roles_counts_once() -> None:
 
 
 def test_project_permissions_page_matches_the_roles() -> None:
-    objects = list(Rendering.of_project(BASE).objects.values())
+    objects = kustomize.build(BASE)
     accounts = [item["metadata"]["name"] for item in objects if item["kind"] == "ServiceAccount"]
     method = {
         "get": "GET",
