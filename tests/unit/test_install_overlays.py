@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import json
 from importlib.metadata import version
 from pathlib import Path
@@ -201,3 +202,15 @@ def test_tagged_or_invalid_step_image_is_rejected(wrong: str) -> None:
         pack.load(pack.InstallOptions(step_image=wrong), "tiphys")
     with pytest.raises(ToolError, match="Secret"):
         pack.load(pack.InstallOptions(pull_secret="Not a name"), "tiphys")
+
+
+def test_building_changes_neither_its_input_nor_later_builds() -> None:
+    base = kustomize.build(MANIFESTS / "base")
+    before = copy.deepcopy(base)
+    moved = kustomize.in_namespace(base, "other")
+    patched = kustomize.build(MANIFESTS / "overlays/production/component", base)
+    loaded = pack.load(pack.InstallOptions(("production",)), "other").objects
+    for manifest in [*moved, *patched, *loaded, *kustomize.build(MANIFESTS / "base")]:
+        manifest.get("spec", {}).clear()
+    assert base == before
+    assert kustomize.build(MANIFESTS / "base") == before

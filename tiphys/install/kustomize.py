@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import functools
 import pickle
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
@@ -37,6 +38,23 @@ def build(folder: Path, onto: list[Object] | None = None) -> list[Object]:
     Raises:
         KustomizeError: A file cannot be read, or a field is not supported.
     """
+    return _copy(_build(folder, onto or []))
+
+
+def build_layers(folders: Iterable[Path], namespace: str) -> list[Object]:
+    """Return the objects of a Kustomization and of the Components that follow it, moved to `namespace`.
+
+    Raises:
+        KustomizeError: A file cannot be read, or a field is not supported.
+    """
+    objects: list[Object] = []
+    for folder in folders:
+        objects = _build(folder, objects)
+    return _copy(_moved(objects, namespace))
+
+
+def _build(folder: Path, onto: list[Object]) -> list[Object]:
+    """Build a kustomization. The result shares data with `onto` and with the cached files, so do not modify it."""
     documents = _read(folder / KUSTOMIZATION)
     if len(documents) != 1:
         raise KustomizeError(f"{folder / KUSTOMIZATION} contains {len(documents)} documents; expected one")
@@ -45,16 +63,16 @@ def build(folder: Path, onto: list[Object] | None = None) -> list[Object]:
         raise KustomizeError(
             f"{folder / KUSTOMIZATION}: `tiphys install` does not support {', '.join(sorted(unknown))}"
         )
-    objects = _copy(onto or [])
+    objects = list(onto)
     for name in kustomization.get("resources", []):
         path = folder / name
-        objects += build(path) if path.is_dir() else _read(path)
+        objects += _build(path, []) if path.is_dir() else _read(path)
     for name in kustomization.get("components", []):
-        objects = build(folder / name, objects)
+        objects = _build(folder / name, objects)
     for patch in kustomization.get("patches", []):
         _apply(objects, patch, folder)
     if "namespace" in kustomization:
-        objects = in_namespace(objects, kustomization["namespace"])
+        objects = _moved(objects, kustomization["namespace"])
     return objects
 
 
@@ -63,7 +81,12 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
 
     The Namespace object is renamed, and the subjects of role bindings are updated to match.
     """
-    moved = _copy(objects)
+    return _copy(_moved(objects, namespace))
+
+
+def _moved(objects: list[Object], namespace: str) -> list[Object]:
+    """Move the objects to `namespace`, copying only the parts that change."""
+    moved = [{**manifest, "metadata": dict(manifest["metadata"])} for manifest in objects]
     old_namespaces = {manifest["metadata"]["name"] for manifest in moved if manifest["kind"] == "Namespace"}
     for manifest in moved:
         if manifest["kind"] == "Namespace":
@@ -73,8 +96,11 @@ def in_namespace(objects: list[Object], namespace: str) -> list[Object]:
         if manifest["kind"] == "EventSource":
             # Make the EventSource watch the new namespace.
             # Kustomize makes the same change, as configured in base/namespace-fields.conf.
+            manifest["spec"] = _copy(manifest["spec"])
             for watch in manifest["spec"].get("resource", {}).values():
                 watch["namespace"] = namespace
+        if "subjects" in manifest:
+            manifest["subjects"] = _copy(manifest["subjects"])
         for subject in manifest.get("subjects", []):
             if subject["kind"] == "ServiceAccount" and subject.get("namespace") in {*old_namespaces, namespace}:
                 subject["namespace"] = namespace
@@ -94,7 +120,7 @@ def _copy(value: _T) -> _T:
 
 def _read(path: Path) -> list[Object]:
     try:
-        return _copy(_parsed(path.read_text()))
+        return _parsed(path.read_text())
     except (OSError, yaml.YAMLError) as error:
         raise KustomizeError(f"{path} cannot be read: {error}") from error
 

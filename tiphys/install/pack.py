@@ -155,11 +155,10 @@ def load(options: InstallOptions, namespace: str) -> Pack:
     """
     _check_overlays(options.overlays)
     images.check(options.step_image, options.pull_secret)
+    names = sorted(options.overlays, key=lambda name: (name not in SIZES, name == TLS))
+    components = [folder() / "overlays" / name / "component" for name in names]
     try:
-        objects = kustomize.build(folder() / "base")
-        for name in sorted(options.overlays, key=lambda name: (name not in SIZES, name == TLS)):
-            objects = kustomize.build(folder() / "overlays" / name / "component", objects)
-        objects = kustomize.in_namespace(objects, namespace)
+        objects = kustomize.build_layers([folder() / "base", *components], namespace)
     except kustomize.KustomizeError as error:
         raise ToolError(str(error)) from error
     objects = [manifest for manifest in objects if _is_selected(manifest, options)]
