@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from steps.termination import skip_collection_at_exit
+
 if TYPE_CHECKING:
     from steps.parameters import Parameter
 
@@ -111,6 +113,11 @@ COMMANDS: dict[str, tuple[str, str]] = {
 
 class LazyGroup(click.Group):
     """A group that imports a command's module when that command is used."""
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        """Run the group as the process's main program."""
+        skip_collection_at_exit()
+        return super().__call__(*args, **kwargs)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted(COMMANDS)

@@ -1,7 +1,9 @@
-"""Graceful handling of SIGTERM, which Argo sends to stop a step."""
+"""The end of a process: graceful handling of SIGTERM, which Argo sends to stop a step, and a fast exit."""
 
 from __future__ import annotations
 
+import atexit
+import gc
 import signal
 import sys
 from collections.abc import Callable, Iterator
@@ -26,3 +28,13 @@ def fail_on_sigterm() -> Iterator[None]:
         yield
     finally:
         signal.signal(signal.SIGTERM, before)
+
+
+def skip_collection_at_exit() -> None:
+    """Leave the objects that remain at exit to the operating system. Call this from a program's entry point.
+
+    Python would otherwise free every class and function of the imported libraries, which takes a fifth of a short
+    step's CPU time. Exit handlers still run and the standard streams are still flushed, but any other file must be
+    closed explicitly.
+    """
+    atexit.register(gc.freeze)

@@ -11,6 +11,8 @@ from pathlib import Path
 
 import click
 
+from steps.termination import skip_collection_at_exit
+
 PLATFORM = "tiphys.commands.platform"
 RUNS = "tiphys.commands.runs"
 LISTS = "tiphys.commands.lists"
@@ -139,6 +141,7 @@ def cli(home: Path | None) -> None:
 
 def main(argv: Sequence[str] | None = None) -> None:
     """Run the CLI with `argv`, or with the process's arguments if it is None."""
+    skip_collection_at_exit()
     try:
         cli.main(args=list(argv) if argv is not None else None, prog_name="tiphys")
     except BrokenPipeError:

@@ -23,6 +23,7 @@ from steps.errors import StepError
 from steps.log import set_step
 from steps.mysql.connection import SERVER_PORT, Credentials
 from steps.s3.bucket import Bucket
+from steps.termination import skip_collection_at_exit
 from tiphys.local.api.timestamps import now
 from tiphys.local.containers.aws_files import InvalidAwsFiles, bucket
 from tiphys.local.containers.helper import connect, log_event, options
@@ -187,4 +188,5 @@ def _elapsed(start: datetime) -> str:
 
 
 if __name__ == "__main__":
+    skip_collection_at_exit()
     sys.exit(main())

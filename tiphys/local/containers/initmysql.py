@@ -10,6 +10,7 @@ from pathlib import Path
 
 from steps.dumps.source_settings import INITIAL
 from steps.mysql.option_file import settings_of
+from steps.termination import skip_collection_at_exit
 from tiphys.local.containers.helper import log_event, options
 from tiphys.local.mysql.installation import MySQL
 from tiphys.local.mysql.packages import copy_data
@@ -49,4 +50,5 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 if __name__ == "__main__":
+    skip_collection_at_exit()
     sys.exit(main())

@@ -19,6 +19,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from steps.termination import skip_collection_at_exit
 from tiphys.local.process.settings import PLATFORM_VARIABLE, default_home
 
 _STANDARD_ATTRIBUTES = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
@@ -81,6 +82,7 @@ def run_until_signal(part: str, work: Coroutine[Any, Any, int | None]) -> int:
     # Create files with owner-only permissions, because other users may be able to read the platform directory.
     os.umask(0o077)
     log_json_lines(part)
+    skip_collection_at_exit()
     return asyncio.run(_run_until_signal(work))
 
 
