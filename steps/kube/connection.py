@@ -76,17 +76,23 @@ class Connection:
             NoAnswer: The server did not respond.
         """
         import urllib3.exceptions
-        from kubernetes.client.exceptions import ApiException
 
         headers = {"Accept": "application/json, */*", **self.headers()}
         if body is not None:
             headers["Content-Type"] = content_type
         url = f"{self.host}{path}" + (f"?{urlencode(query)}" if query else "")
         try:
-            result = self._api.call_api(method, url, headers, body, _request_timeout=(CONNECT_SECONDS, seconds))
-        except (urllib3.exceptions.HTTPError, ApiException, OSError) as error:
+            return self._send(method, url, headers, body, seconds)
+        except (urllib3.exceptions.HTTPError, OSError) as error:
             raise NoAnswer(innermost_reason(error)) from error
-        return result.response
+
+    def _send(self, method: str, url: str, headers: dict[str, str], body: Any, seconds: float | None) -> Any:
+        from kubernetes.client.exceptions import ApiException
+
+        try:
+            return self._api.call_api(method, url, headers, body, _request_timeout=(CONNECT_SECONDS, seconds)).response
+        except ApiException as error:
+            raise NoAnswer(innermost_reason(error)) from error
 
 
 def read_body(answer: Any) -> bytes:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import ssl
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from aiohttp import web
 
+from steps.kube.errors import Unreachable
 from tiphys.local.api.access import Access, ApiServerUnknown, access, in_cluster
 from tiphys.local.api.client import Kube
+from tiphys.local.containers import helper
 from tiphys.local.containers.helper import connect
 from tiphys.local.process.settings import Settings
 
@@ -59,7 +63,7 @@ def test_missing_host_variable_or_token_is_named_in_the_error(account: Path) -> 
         in_cluster({"KUBERNETES_SERVICE_HOST": "10.96.0.1"}, account)
 
 
-async def test_rotated_token_is_used_in_the_next_request(account: Path) -> None:
+async def test_rotated_token_is_used_in_the_next_request(account: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[str] = []
 
     async def handle(request: web.Request) -> web.Response:
@@ -81,9 +85,19 @@ async def test_rotated_token_is_used_in_the_next_request(account: Path) -> None:
             await kube.get("pods", "a", "b")
             (account / "token").write_text("second\n")
             await kube.get("pods", "a", "b")
+        monkeypatch.setattr(helper, "PATIENCE_SECONDS", 0)
+        api = Access(f"https://{HOST}:{port}", account / "token", account / "ca.crt")
+        monkeypatch.setattr(helper, "access", lambda _: api)
+        with closing(connect(None, "b")) as in_pod:
+            await asyncio.to_thread(in_pod.get, "pods", "a")
+            (account / "token").write_text("third\n")
+            await asyncio.to_thread(in_pod.get, "pods", "a")
+        api = Access(api.url, api.token)  # Without the CA, the server must not receive the token.
+        with closing(connect(None, "b")) as in_pod, pytest.raises(Unreachable, match="certificate"):
+            await asyncio.to_thread(in_pod.get, "pods", "a")
     finally:
         await runner.cleanup()
-    assert seen == ["Bearer first", "Bearer second"]
+    assert seen == ["Bearer first", "Bearer second", "Bearer second", "Bearer third"]
 
 
 @pytest.fixture

@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any
 
 from steps.kube.client import Kube, Object
-from steps.kube.connection import Connection
+from steps.kube.connection import CONNECT_SECONDS, Connection
 from steps.kube.errors import Unreachable
 from steps.polling import poll
-from tiphys.local.api.access import access
+from tiphys.local.api.access import Access, access
 from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster.names import COMPONENT
 
@@ -36,6 +36,44 @@ def options(program: str, argv: Sequence[str] | None, *positional: str) -> argpa
 def log_event(event: str, **fields: Any) -> None:
     """Write one JSON line to the container's log."""
     print(json.dumps({"event": event, **fields}), flush=True)
+
+
+class _PodConnection(Connection):
+    """A connection that uses urllib3 directly.
+
+    Programs in pods need only a token and a CA. Importing the official client would double their start time.
+    """
+
+    def __init__(self, api: Access) -> None:
+        import urllib3
+
+        self._access = api
+        self._pool = urllib3.PoolManager(ssl_context=api.tls(), retries=False)
+
+    @property
+    def settings(self) -> Any:
+        """The same settings for the official client, which `Kube.execute` uses."""
+        from kubernetes.client.configuration import Configuration
+
+        authority = self._access.authority
+        return Configuration(host=self.host, ssl_ca_cert=str(authority) if authority else None)
+
+    @property
+    def host(self) -> str:
+        return self._access.url
+
+    def close(self) -> None:
+        self._pool.clear()
+
+    def headers(self) -> dict[str, str]:
+        # The official client's WebSocket code looks for the header name in lowercase.
+        return {name.lower(): value for name, value in self._access.headers().items()}
+
+    def _send(self, method: str, url: str, headers: dict[str, str], body: Any, seconds: float | None) -> Any:
+        import urllib3
+
+        timeout = urllib3.Timeout(connect=CONNECT_SECONDS, read=seconds)
+        return self._pool.request(method, url, headers=headers, json=body, timeout=timeout, preload_content=False)
 
 
 class PodsKube(Kube):
@@ -90,18 +128,7 @@ def connect(home: Path | None, namespace: str) -> PodsKube:
     Raises:
         ApiServerUnknown: `home` is None and the process is not running in a pod.
     """
-    from kubernetes.client.configuration import Configuration
-
-    api = access(home)
-
-    def refresh_token(settings: Any) -> None:
-        settings.api_key["BearerToken"] = api.headers()["Authorization"]
-
-    settings: Any = Configuration(host=api.url)
-    settings.ssl_ca_cert = str(api.authority) if api.authority else None
-    settings.refresh_api_key_hook = refresh_token
-    refresh_token(settings)
-    return PodsKube(Connection(settings), namespace)
+    return PodsKube(_PodConnection(access(home)), namespace)
 
 
 def sleep_forever() -> None:
