@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from click.testing import CliRunner
 from kubernetes import config
 from kubernetes.client.configuration import Configuration
 from platform_help import free_network, free_port
@@ -22,11 +23,14 @@ from waiting import eventually
 
 from steps.kube.client import Kube
 from steps.kube.connection import Connection
+from tiphys.cli import cli
 from tiphys.local.mysql.packages import find
 from tiphys.local.process.settings import NAMESPACE, PLATFORM_VARIABLE
 
 TIPHYS = str(Path(sys.executable).parent / "tiphys")
 FINAL_PHASES = ("Succeeded", "Failed", "Error")
+IN_PROCESS = ("submit", "logs", "report")
+"""Frequent commands that run in the test's process, because starting the program costs more than they do."""
 
 
 def wait_for(check: Callable[[], Any], what: str, seconds: float = 180.0) -> Any:
@@ -61,7 +65,10 @@ class Platform:
         self.home, self.network, self.webhook_port = home, network, webhook_port
 
     def tiphys(self, *arguments: str, timeout: float = 600) -> subprocess.CompletedProcess[str]:
-        """Run the `tiphys` command against this platform."""
+        """Run the `tiphys` command against this platform. With `--wait`, it always runs as a separate program."""
+        if arguments[0] in IN_PROCESS and "--wait" not in arguments:
+            result = CliRunner().invoke(cli, arguments, env=self.environment, catch_exceptions=False)
+            return subprocess.CompletedProcess(arguments, result.exit_code, result.stdout, result.stderr)
         return subprocess.run(
             [TIPHYS, *arguments], capture_output=True, text=True, timeout=timeout, env=self.environment
         )
