@@ -6,6 +6,7 @@ import asyncio
 import base64
 import http.client
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -15,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from apiserver_help import ApiServer
-from platform_help import free_port
+from platform_help import NO_PUBLIC_CAS, free_port
 from waiting import eventually
 
 from eventsources.runbooks import event_source
@@ -163,7 +164,7 @@ def start_gateway(settings: Settings) -> subprocess.Popen[bytes]:
     """
     with (settings.home / "gateway.log").open("ab") as output:
         command = [sys.executable, "-m", "tiphys.local.events", "--home", str(settings.home)]
-        process = subprocess.Popen(command, stdout=output, stderr=output)
+        process = subprocess.Popen(command, stdout=output, stderr=output, env=os.environ | NO_PUBLIC_CAS)
     eventually(lambda: _serves_endpoints(settings), "the gateway to start", interval=0.1)
     return process
 

@@ -26,6 +26,9 @@ NETWORKS = range(100, 250)
 HELD = 12
 """Maximum number of temporary reservations per process. Beyond that, the oldest one is released."""
 
+NO_PUBLIC_CAS = {"SSL_CERT_FILE": os.devnull}
+"""Environment for a component that connects only to this machine. Importing aiohttp loads the system's CAs twice."""
+
 _held: deque[int] = deque()
 
 
@@ -109,12 +112,13 @@ def new_home(folder: Path) -> Settings:
 def running(module: str, settings: Settings, **environment: str) -> Iterator[subprocess.Popen[bytes]]:
     """Run a platform component, and afterwards stop all processes of that platform."""
     log = settings.home / f"{module}.log"
+    trust = {} if module == "tiphys.local.s3" else NO_PUBLIC_CAS  # The S3 component may download versitygw's source.
     with log.open("ab") as output:
         process = subprocess.Popen(
             [sys.executable, "-m", module, "--home", str(settings.home)],
             stdout=output,
             stderr=output,
-            env={**part_environment(settings.home), **environment},
+            env={**part_environment(settings.home), **trust, **environment},
             cwd=settings.home,
         )
     try:

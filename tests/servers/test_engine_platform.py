@@ -15,7 +15,7 @@ import pytest
 import pytest_asyncio
 import yaml
 from moto.server import ThreadedMotoServer
-from platform_help import new_home, running
+from platform_help import NO_PUBLIC_CAS, new_home, running
 from waiting import eventually_async
 
 from tiphys.local.api.client import Kube
@@ -42,7 +42,7 @@ class EngineProcess:
                 [sys.executable, "-m", "tiphys.local.engine", "--home", str(self.settings.home)],
                 stdout=log,
                 stderr=log,
-                env=part_environment(self.settings.home),
+                env=part_environment(self.settings.home) | NO_PUBLIC_CAS,
             )
 
     def kill(self, how: int = signal.SIGKILL) -> int:

@@ -19,6 +19,7 @@ from typing import Any
 import pytest
 from apiserver_help import ApiServer
 from gateway_help import create, in_kube, unhurried, with_webhook_port, workflows
+from platform_help import NO_PUBLIC_CAS
 from waiting import eventually
 
 from sensors.calendar import sensor
@@ -67,7 +68,7 @@ def gateway(settings: Settings) -> Iterator[subprocess.Popen[bytes]]:
     """Run a gateway, and stop it with SIGKILL when the block ends."""
     with (settings.home / "gateway.log").open("ab") as output:
         command = [sys.executable, "-m", "tiphys.local.events", "--home", str(settings.home)]
-        process = subprocess.Popen(command, stdout=output, stderr=output)
+        process = subprocess.Popen(command, stdout=output, stderr=output, env=os.environ | NO_PUBLIC_CAS)
     try:
         yield process
     finally:
