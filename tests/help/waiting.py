@@ -9,15 +9,22 @@ from steps.polling import Clock
 
 TIMEOUT_SECONDS = 120.0
 """Default timeout for a condition. It allows for a heavily loaded machine, and only a failing test waits this long."""
+PAUSE_PER_CPU_SECOND, LONGEST_PAUSE_SECONDS = 10, 0.5
 
 
 def eventually(check, what="the condition", seconds=TIMEOUT_SECONDS, interval=0.05):
-    """Poll `check()` until it returns a truthy value, and return that value. `fast_clock` does not affect this."""
+    """Poll `check()` until it returns a truthy value, and return that value. `fast_clock` does not affect this.
+
+    The pause after an expensive check is longer than `interval`, so that polling uses about a tenth of a core at most.
+    """
     deadline = time.monotonic() + seconds
-    while not (result := check()):
+    while True:
+        cpu_before = time.thread_time()
+        if result := check():
+            return result
         assert time.monotonic() < deadline, f"timed out after {seconds:.0f} s waiting for {what}"
-        time.sleep(interval)
-    return result
+        pause = (time.thread_time() - cpu_before) * PAUSE_PER_CPU_SECOND
+        time.sleep(max(interval, min(pause, LONGEST_PAUSE_SECONDS)))
 
 
 async def eventually_async(check, what="the condition", seconds=TIMEOUT_SECONDS, interval=0.02):
