@@ -1,5 +1,6 @@
 """Fixtures for tests that recover the shared MySQL server's binlog archive into a second server."""
 
+import uuid
 from contextlib import contextmanager
 
 import pytest
@@ -10,15 +11,25 @@ from mysql_group import ROOT, as_new
 from steps.dumps.source_settings import LIMITS, RESULTS
 from steps.restore.recovery import recover
 from steps.restore.rows import Target
+from steps.s3.bucket import Bucket
 
 SECOND_ADDRESS = test_address(96, 42)
 CHANGED_SETTINGS = (*RESULTS, *LIMITS, "partial_revokes", "event_scheduler")
 
 
 @pytest.fixture(scope="session")
-def archive_bucket(versitygw, tmp_path_factory):
+def archive_client(versitygw, tmp_path_factory):
+    """A boto3 client of a versitygw that all tests of a worker share."""
     with versity_bucket(tmp_path_factory.mktemp("s3"), test_address(96, 41)) as created:
-        yield created
+        yield created.client
+
+
+@pytest.fixture
+def archive_bucket(archive_client):
+    """A new bucket for one test. In a shared bucket, each test would read the manifests of all earlier tests."""
+    name = f"archive-{uuid.uuid4().hex[:8]}"
+    archive_client.create_bucket(Bucket=name)
+    return Bucket(archive_client, name)
 
 
 @pytest.fixture(scope="session")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from mysql_group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
-from recovery_help import archive_bucket, copy, second_server, source
+from recovery_help import archive_bucket, archive_client, copy, second_server, source
 from rerun_help import pytest_runtest_setup
 from server_fixtures import api, bucket, empty_bucket, faulty, kube, moto_client, own_api
 
@@ -19,6 +19,7 @@ from tiphys.local.s3.programs import find_versitygw
 __all__ = [
     "api",
     "archive_bucket",
+    "archive_client",
     "bucket",
     "copy",
     "empty_bucket",
