@@ -27,6 +27,7 @@ from steps.dumps.encryption import SECRET, Keyring
 from steps.errors import StepError, Temporary
 from steps.log import log
 from steps.mysql.connection import Credentials
+from steps.mysql.gtid import GtidSet
 from steps.s3.bucket import ObjectExists
 from steps.s3.inventory import abort_upload, list_uploads
 
@@ -78,6 +79,11 @@ class Archiver:
         self._uploads_checked = False
         self.transactions = 0
         self._load()
+
+    @property
+    def known(self) -> GtidSet:
+        """The transactions that the stored pieces account for. Buffered transactions are not included."""
+        return self._last.known
 
     def run(self, should_stop: Callable[[], object]) -> None:
         """Archive until `should_stop` returns true, retrying during outages of members or S3.

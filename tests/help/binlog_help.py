@@ -28,9 +28,14 @@ from steps.mysql.connection import query, session
 from steps.mysql.gtid import GtidSet
 
 
+def plain_session(server):
+    """Open a session without TLS, because the handshake would cost more than the statements of most helpers."""
+    return session(server.address, 3306, ROOT, read_timeout=200, tls=False)
+
+
 def sql(server, *statements):
     """Run statements in one session, and return the rows of the last statement."""
-    with session(server.address, 3306, ROOT, read_timeout=200) as connection:
+    with plain_session(server) as connection:
         return [query(connection, statement) for statement in statements][-1]
 
 
@@ -41,9 +46,9 @@ class Archived:
         self.primary, self.bucket, self.name = servers[0], bucket, f"c{uuid.uuid4().hex[:8]}"
         self.addresses = {f"{self.name}-{number}": server.address for number, server in enumerate(servers)}
         self.account = account_for(ROOT, "uid")
-        with session(self.primary.address, 3306, ROOT) as connection:
+        with plain_session(self.primary) as connection:
             create_account(connection, self.account)
-        for server in servers:
+        for server in servers[1:]:
             sql(server, f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{self.executed()}')")
         created = datetime.now(UTC).isoformat(timespec="seconds")
         metadata = {"namespace": "tiphys", "name": self.name, "uid": "uid", "creationTimestamp": created}
@@ -57,17 +62,18 @@ class Archived:
         return Keyring.read(os.environ)
 
     def executed(self):
-        with session(self.primary.address, 3306, ROOT) as connection:
+        with plain_session(self.primary) as connection:
             return executed(connection)
 
     def commit(self, *statements):
         """Run statements on the primary; return their GTID set."""
-        before = self.executed()
-        sql(self.primary, *statements)
-        return self.executed() - before
+        with plain_session(self.primary) as observer:
+            before = executed(observer)
+            sql(self.primary, *statements)
+            return executed(observer) - before
 
     def back_up(self, **selection):
-        if read_catalog(self.bucket).of(self.name, "tiphys"):
+        if read_catalog(self.bucket, leftovers=False).of(self.name, "tiphys"):
             wait_for_a_free_name()
         self._caught_up_to = None
         chosen = Selection(exclude_users=(ROOT.user,), **selection)
@@ -84,7 +90,7 @@ class Archived:
             try:
                 yield archiver
                 wanted = self.executed()
-                eventually(lambda: running.done() or self.archive.extent().last.known.contains(wanted))
+                eventually(lambda: running.done() or archiver.known.contains(wanted))
             finally:
                 ended.set()
                 running.result()
@@ -123,11 +129,11 @@ class Archived:
     def catch_up(self):
         """Archive all transactions. Do nothing if there was no new transaction or backup since the last call."""
         if (gtids := self.executed()) != self._caught_up_to:
-            with self.archiving(max_lag=0.5):
+            with self.archiving(max_lag=2.0):
                 self._caught_up_to = gtids
 
     def plan(self, **target):
-        backups = read_catalog(self.bucket).latest(self.name, "tiphys")
+        backups = read_catalog(self.bucket, leftovers=False).latest(self.name, "tiphys")
         return plan_recovery(self.bucket, backups, RecoveryTarget(**target), self.keyring)
 
 
