@@ -167,6 +167,8 @@ class Settings:
             # `Bucket` computes a CRC-32 checksum itself and sends it in an ordinary HTTP header.
             request_checksum_calculation="when_required",
             response_checksum_validation="when_required",
+            # Without a fixed value, botocore builds this header twice for every request.
+            user_agent=f"Boto3/{boto3.__version__} Tiphys",
         )
         try:
             with _CREATING:
