@@ -4,7 +4,7 @@ import os
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 
 from backup_server import alone, wait_for_a_free_name
@@ -24,13 +24,21 @@ from steps.binlogs.replay import executed
 from steps.dumps.catalog import read_catalog
 from steps.dumps.encryption import Keyring
 from steps.dumps.server_schema import Selection
+from steps.errors import StepError
 from steps.mysql.connection import query, session
 from steps.mysql.gtid import GtidSet
 
 
+@contextmanager
 def plain_session(server):
-    """Open a session without TLS, because the handshake would cost more than the statements of most helpers."""
-    return session(server.address, 3306, ROOT, read_timeout=200, tls=False)
+    """Open a session without TLS if possible, because the handshake costs more than the statements of most helpers."""
+    with ExitStack() as stack:
+        try:
+            connection = stack.enter_context(session(server.address, 3306, ROOT, read_timeout=200, tls=False))
+        except StepError:
+            # The first login after a restart or FLUSH PRIVILEGES needs TLS, because the password is not cached yet.
+            connection = stack.enter_context(session(server.address, 3306, ROOT, read_timeout=200))
+        yield connection
 
 
 def sql(server, *statements):
