@@ -15,9 +15,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-import boto3
 import pytest
-from botocore.config import Config
 from mysql_group import ROOT, SETTINGS, Server, as_new, free_ports
 from platform_help import own_subnet
 from waiting import eventually
@@ -26,6 +24,7 @@ from steps.mysql.connection import query, session
 from steps.mysql.topology import Member, Topology
 from steps.s3.bucket import Bucket
 from steps.s3.inventory import abort_upload, list_uploads
+from steps.s3.settings import Settings
 from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.s3.programs import find_versitygw, keeps_attributes
 
@@ -91,14 +90,13 @@ def versity_bucket(folder: Path, address: str) -> Iterator[Bucket]:
     keys = {"ROOT_ACCESS_KEY": "key", "ROOT_SECRET_KEY": "secret-of-tests"}
     process = subprocess.Popen([*command, str(root)], env={**os.environ, **keys}, stdout=subprocess.DEVNULL)
     try:
-        client = boto3.client(
-            "s3",
-            endpoint_url=f"http://{address}:{port}",
-            aws_access_key_id=keys["ROOT_ACCESS_KEY"],
-            aws_secret_access_key=keys["ROOT_SECRET_KEY"],
-            region_name="us-east-1",
-            config=Config(max_pool_connections=40, s3={"addressing_style": "path"}),
-        )
+        client = Settings(
+            bucket="tests",
+            endpoint=f"http://{address}:{port}",
+            region="us-east-1",
+            access_key=keys["ROOT_ACCESS_KEY"],
+            secret_key=keys["ROOT_SECRET_KEY"],
+        ).client(40)
         _make_bucket(client, process, address, port)
         bucket = Bucket(client, "tests")
         yield bucket
@@ -114,7 +112,7 @@ def _make_bucket(client: Any, process: subprocess.Popen[bytes], address: str, po
         with socket.socket() as probe:
             return probe.connect_ex((address, port)) == 0
 
-    # Wait for the port first, because boto3 backs off for up to a second after a refused connection.
+    # Wait for the port first, because the client does not retry a refused connection.
     eventually(listening, "versitygw to listen", interval=0.01)
     client.create_bucket(Bucket="tests")
 
