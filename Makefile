@@ -16,12 +16,14 @@ RERUNS := $(CURDIR)/$(VENV)/reruns
 WORKERS ?= 4
 GROUPED := --dist loadgroup --no-loadscope-reorder --max-worker-restart 0
 PARALLEL = -n $(WORKERS) $(GROUPED)
-PREFIXED := 2>&1 | { trap '' INT; sed -u 's/^/scenarios | /'; }
+UNIT_PARALLEL := -n auto --maxprocesses 4 --dist loadfile
+prefixed = 2>&1 | { trap '' INT; sed -u 's/^/$(1) | /'; }
+PREFIXED := $(call prefixed,scenarios)
 SOAK = $(PYTEST) -m soak --hypothesis-profile soak $(ARGS)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo cluster programs mysql versitygw helm prometheus test suites unit servers scenarios soak soak-servers soak-scenarios
-.PHONY: e2e lint format render bench ci clean
+.PHONY: help setup demo cluster programs mysql versitygw helm prometheus test suites process-suites unit servers scenarios
+.PHONY: soak soak-servers soak-scenarios e2e lint format render bench ci clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -64,13 +66,17 @@ prometheus: setup
 test: setup ## All tests except those marked soak
 	@$(MAKE) --no-print-directory -j2 versitygw suites
 
+# The unit tests run in one process next to the other tests, because each additional process collects them again.
 suites: setup
-	@$(MAKE) --no-print-directory -j2 unit mysql helm prometheus
+	@$(MAKE) --no-print-directory -j2 unit process-suites UNIT_PARALLEL= UNIT_OUTPUT='$$(call prefixed,unit)'
+
+process-suites: setup
+	@$(MAKE) --no-print-directory -j2 mysql helm prometheus
 	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
 
 # Unit tests are never retried. The retry plugin would make each test in a worker wait 40 ms for the main process.
 unit: setup ## Quick tests that use no processes or sockets
-	@pytest -n auto --maxprocesses 4 --dist loadfile -p no:rerunfailures -m 'not soak' $(ARGS) tests/unit
+	@pytest $(UNIT_PARALLEL) -p no:rerunfailures -m 'not soak' $(ARGS) tests/unit $(UNIT_OUTPUT)
 
 servers: programs ## Tests with real MySQL, S3 and parts of the platform
 	@$(PYTEST) $(PARALLEL) -m 'not soak' $(ARGS) tests/servers
