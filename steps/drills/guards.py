@@ -122,12 +122,12 @@ def describe_plan(facts: DrillFacts, fault: Fault, action: str, *, dry_run: bool
     `action` is the result of the fault's `describe` method.
     """
     topology = facts.topology
-    expected, switch = topology.expected, "not set" if facts.drills is None else "on"
+    expected = topology.expected
     remaining = expected - fault.members_lost(topology)
     outage = ", so this is an outage, which allow-outage permits" if fault.outage else ""
     checks = [
         f"the cluster is labelled {ALLOWED_LABEL}=allowed",
-        f"the kill switch (ConfigMap {SETTINGS}, drills) is {switch}",
+        f"the kill switch (ConfigMap {SETTINGS}) allows drills",
         f"the group is fully ONLINE ({topology.summary()})",
         f"the fault leaves {remaining} of {expected} servers and quorum requires {expected // 2 + 1}{outage}",
         f"{facts.routers_ready} of {facts.routers_wanted} Routers are ready",

@@ -97,8 +97,7 @@ def _plan_items(
     if facts.production:
         yield "approval", "required, because the cluster is labelled tiphys.dev/environment=production"
     yield "checked", f"the cluster allows drills ({ALLOWED_LABEL}=allowed)"
-    switch = "is not set" if facts.drills is None else "is on"
-    yield "", f"the kill switch (ConfigMap {SETTINGS}, drills) {switch}"
+    yield "", f"the kill switch (ConfigMap {SETTINGS}) allows drills"
     yield "", f"the group is fully ONLINE ({topology.summary()})"
     yield "", "no other run holds the cluster lock or has cordoned the node"
     yield "", "this drill's service account has all required permissions"

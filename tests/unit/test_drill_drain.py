@@ -72,7 +72,7 @@ def test_node_with_one_member_is_accepted_and_the_plan_lists_its_pods() -> None:
         "quorum     2 of 3 servers remain; quorum requires 2",
         "routers    1 of 2 remain; all are ready",
         "backup     recent backup: nightly-1, 3 h old",
-        "           the kill switch (ConfigMap tiphys-settings, drills) is on",
+        "           the kill switch (ConfigMap tiphys-settings) allows drills",
     ):
         assert line in lines, "\n".join(lines)
     assert not [line for line in lines if line.startswith(("first", "approval"))]

@@ -91,7 +91,7 @@ def test_dry_run_lists_the_plan_and_the_checks() -> None:
     production = facts(labels={"tiphys.dev/environment": "production"}, drills=None)
     text = describe_plan(production, FAULTS["switchover"], "x", dry_run=False)
     assert text.startswith("Plan for cluster demo: x. The drill requires approval")
-    assert "leaves 3 of 3 servers" in text and "is not set" in text and "othing was changed" not in text
+    assert "leaves 3 of 3 servers" in text and "allows drills" in text and "othing was changed" not in text
 
 
 def test_lock_is_parsed_and_a_corrupt_lock_has_no_owner() -> None:
