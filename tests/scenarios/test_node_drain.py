@@ -60,7 +60,7 @@ def test_blocking_budget_is_reported_and_a_manual_cordon_is_kept(platform: Platf
     node = ""
     try:
         planned = platform.succeeds("node-drain-drill", cluster=cluster, target="router", dry_run="true")
-        assert f"{BUDGET} currently allows 0 disruptions" in planned.outputs["plan"], planned.outputs["plan"]
+        assert f"{BUDGET} currently allows no disruption" in planned.outputs["plan"], planned.outputs["plan"]
         node = planned.outputs["node"]
         platform.kube.patch("nodes", node, {"spec": {"unschedulable": True}})
         done = platform.run(
