@@ -6,6 +6,7 @@
 import json
 import os
 import struct
+from dataclasses import replace
 from decimal import Decimal
 
 import mysql.connector
@@ -86,6 +87,8 @@ def assert_same_row(connection, each, ours, theirs):
 @pytest.mark.parametrize("examples", [15, pytest.param(EXAMPLES, marks=pytest.mark.soak)])
 def test_random_rows_are_decoded_as_the_server_returns_them(shop, examples):
     tables = [Table("t", [Column("j", JSON, "", True)], [], "", [[document] for document in DOCUMENTS])]
+    with_empty_member = replace(JSON, sql="SET('', 'a', 'b')")
+    tables.append(Table("s", [Column("s", with_empty_member, "", True)], [], "", [["7"], ["1"], ["6"]]))
 
     @settings(max_examples=examples, deadline=None, suppress_health_check=list(HealthCheck), phases=[Phase.generate])
     @given(table(tuple(row[:2] for row in sql(shop.primary, COLLATIONS))))

@@ -97,7 +97,8 @@ def _labels(number: int, field: Field) -> int | str:
         return ("", *labels)[number] if labels and number <= len(labels) else number
     if not labels or number >> len(labels):
         return number
-    return ",".join(label for bit, label in enumerate(labels) if number >> bit & 1)
+    # MySQL writes no comma after an empty member at the start of the value.
+    return ",".join(label for bit, label in enumerate(labels) if number >> bit & 1).lstrip(",")
 
 
 def _hexadecimal(data: bytes) -> Bare:
