@@ -6,8 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-import waiting
-
+TESTS_FOLDER = Path(__file__).parents[1]
 TESTS = """
 import subprocess
 
@@ -20,11 +19,10 @@ def test_leaves_a_process():
 
 
 def test_rerun_is_counted_once_and_leftover_process_fails_the_run(tmp_path: Path) -> None:
-    shutil.copy(Path(__file__).parents[1] / "conftest.py", tmp_path)
-    shutil.copy(waiting.__file__, tmp_path)  # Copy the `waiting` module too, because conftest.py imports it.
+    shutil.copy(TESTS_FOLDER / "conftest.py", tmp_path)
     (tmp_path / "test_it.py").write_text(TESTS)
     command = [sys.executable, "-m", "pytest", "-n1", "--reruns=1", f"--basetemp={tmp_path / 'tmp'}"]
-    environment = {**os.environ, "TIPHYS_RERUNS": str(tmp_path / "reruns")}
+    environment = {**os.environ, "TIPHYS_RERUNS": str(tmp_path / "reruns"), "PYTHONPATH": str(TESTS_FOLDER / "help")}
     done = subprocess.run(command, capture_output=True, text=True, timeout=240, cwd=tmp_path, env=environment)
     assert "2 passed" in done.stdout and "(sleep 300 )" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 1
