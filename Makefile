@@ -6,14 +6,15 @@ SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -c
 unexport PYTHONDONTWRITEBYTECODE
 export PATH := $(CURDIR)/$(BIN):$(PATH)
-PYTEST := pytest
+# Only CI retries tests. The retry plugin makes each test in a worker wait 40 ms for the main process.
+PYTEST := pytest -p no:rerunfailures
 # In CI, pytest has a time limit. It gets SIGTERM first, so that fixtures can stop their processes. One failed test per
 # run may pass on a retry; `make ci` fails if there is a second one.
 CI_PYTEST := timeout --foreground --verbose --signal=TERM --kill-after=3m 40m \
 	pytest --reruns 1 --rerun-show-tracebacks --max-suite-reruns 2 --durations 10
 RERUNS := $(CURDIR)/$(VENV)/reruns
 # More workers than cores, because server tests mostly wait. tests/servers/conftest.py groups and orders the files.
-WORKERS ?= 4
+WORKERS ?= 5
 GROUPED := --dist loadgroup --no-loadscope-reorder --max-worker-restart 0
 PARALLEL = -n $(WORKERS) $(GROUPED)
 UNIT_PARALLEL := -n auto --maxprocesses 4 --dist loadfile
@@ -74,7 +75,7 @@ process-suites: setup
 	@$(MAKE) --no-print-directory -j2 mysql helm prometheus
 	@$(MAKE) --no-print-directory -j2 --assume-old programs servers scenarios
 
-# Unit tests are never retried. The retry plugin would make each test in a worker wait 40 ms for the main process.
+# Unit tests are never retried, not even in CI.
 unit: setup ## Quick tests that use no processes or sockets
 	@pytest $(UNIT_PARALLEL) -p no:rerunfailures -m 'not soak' $(ARGS) tests/unit $(UNIT_OUTPUT)
 
