@@ -36,6 +36,7 @@ from steps.faults.evidence import Evidence, Proof, Target
 from steps.faults.fault import Fault, FaultContext
 from steps.faults.samples import GroupSnapshot, GroupViewAggregator
 from steps.locks import cluster_lock
+from steps.locks.hold import acquire_lock
 from steps.log import log
 from steps.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
 from steps.workload import http_clients, ledger_table
@@ -111,7 +112,8 @@ class Drill:
         lock = cluster_lock.ClusterLock(
             facts.workflow, fault.name, cluster_lock.now(), rollback_state(target), self._expiry(target)
         )
-        cluster_lock.acquire(context.kube, facts.cluster, lock)
+        # The lock must outlive this step, because `drill-undo` reads it to undo the fault and then releases it.
+        acquire_lock(context.kube, facts.cluster, lock)
         log("lock-acquired", run=facts.workflow, fault=fault.name, primary=target.pod)
         with session(primary.address, SERVER_PORT, context.credentials, what=primary.pod) as connection:
             ledger_table.prepare(connection, facts.workflow)
@@ -188,6 +190,7 @@ class Drill:
 
     def _wait_until_steady(self) -> None:
         required_seconds = self._parameters.steady_seconds
+        # This loop does not use `poll`, because its deadline includes a period on the measurement clock.
         deadline = self._clock() + required_seconds + STEADY_LIMIT_SECONDS
         while True:
             threading.Event().wait(TICK_SECONDS)

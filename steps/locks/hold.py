@@ -38,7 +38,7 @@ class HeldLock:
     def save(self, state: Mapping[str, Any]) -> None:
         """Add values to the state that is stored in the cluster lock, so that a retry or a rollback can read them."""
         self.lock = replace(self.lock, previous_state={**self.lock.previous_state, **state})
-        _acquire(self._kube, self._cluster, self.lock)
+        acquire_lock(self._kube, self._cluster, self.lock)
 
 
 @contextmanager
@@ -75,7 +75,7 @@ def hold_lock(
     if lock is None:
         expires = "" if os.environ.get("TIPHYS_WORKFLOW") else expiry_time(expires_after)
         lock = ClusterLock(workflow, runbook, cluster_lock.now(), dict(state or {}), expires)
-        _acquire(kube, cluster, lock)
+        acquire_lock(kube, cluster, lock)
     held = HeldLock(kube, cluster, lock, resumed)
     try:
         yield held
@@ -106,6 +106,13 @@ def expiry_time(seconds: float) -> str:
     return cluster_lock.now(plus_seconds=seconds)
 
 
-def _acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
-    # Retry on conflicts, because the operator may update the InnoDBCluster's status at any time.
+def acquire_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
+    """Acquire or update a cluster lock without releasing it. Runbooks use :func:`hold_lock` instead.
+
+    Conflicts are retried, because the operator may update the InnoDBCluster's status at any time.
+
+    Raises:
+        Refused: Another workflow holds the lock, or the cluster is in multi-primary mode.
+        Temporary: Every attempt conflicted with a concurrent update.
+    """
     retry_on_conflict(lambda: cluster_lock.acquire(kube, cluster, lock), f"Cluster {cluster} could not be locked")

@@ -1,18 +1,26 @@
-"""Tests of `hold_lock` against a real API server."""
+"""Tests of `hold_lock`, and of how a drill acquires its lock, against a real API server."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 from typing import Any
+from unittest.mock import ANY, Mock
 
 import pytest
+from apiserver_help import pod
+from drill_facts import facts
 from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 
+from steps.drills.parameters import DrillParameters
+from steps.drills.run import Drill
 from steps.errors import Refused, StepError, Temporary
+from steps.faults.fault import FaultContext
+from steps.faults.registry import FAULTS
 from steps.kube.client import Kube
 from steps.locks import cluster_lock, journal
 from steps.locks.cluster_lock import ClusterLock
 from steps.locks.hold import hold_lock
+from steps.mysql.connection import Credentials
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster
 
 
@@ -76,7 +84,9 @@ def test_lock_expires_only_outside_a_workflow(kube: Kube, monkeypatch: pytest.Mo
         assert held.lock.expires == ""
 
 
-def test_concurrent_update_of_the_cluster_is_retried(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture
+def concurrent_update(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Change the cluster after the first attempt to lock it has read its resourceVersion."""
     add = journal.add
 
     def add_while_the_cluster_changes(*arguments: Any) -> None:
@@ -84,5 +94,22 @@ def test_concurrent_update_of_the_cluster_is_retried(kube: Kube, monkeypatch: py
         kube.patch("innodbclusters", "demo", {"metadata": {"labels": {"changed": "once"}}})
 
     monkeypatch.setattr(journal, "add", add_while_the_cluster_changes)
+
+
+@pytest.mark.usefixtures("concurrent_update")
+def test_concurrent_update_of_the_cluster_is_retried(kube: Kube) -> None:
     with hold_lock(kube, "demo", "run-1", "custom") as held:
         assert stored(kube) == held.lock
+
+
+@pytest.mark.usefixtures("concurrent_update")
+def test_drill_retries_a_concurrent_update_and_leaves_its_lock_to_the_exit_handler(
+    kube: Kube, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    kube.create("pods", pod("demo-0", kube.namespace))
+    # End the drill at its first MySQL connection, which it opens right after acquiring the lock.
+    monkeypatch.setattr("steps.drills.run.session", Mock(side_effect=StepError("access denied")))
+    context = FaultContext(kube, "demo", Credentials("root", "x"))
+    with pytest.raises(StepError, match="access denied"):
+        Drill(facts(), context, FAULTS["delete-pod"], DrillParameters()).measure()
+    assert stored(kube) == ClusterLock("run-1", "delete-pod", ANY, {"primary": "demo-0", "server": "u0"}, "")

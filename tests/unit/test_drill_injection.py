@@ -101,7 +101,7 @@ def test_application_is_blamed_only_if_the_cluster_is_steady(monkeypatch: pytest
 
 
 def test_switch_interval_is_restored_if_the_drill_fails(monkeypatch: pytest.MonkeyPatch) -> None:
-    checks = ("require_safe", "choose_target", "require_preconditions", "rollback_state", "cluster_lock")
+    checks = ("require_safe", "choose_target", "require_preconditions", "rollback_state", "acquire_lock")
     queries = ("session", "ledger_table", "read_settings", "read_versions")
     for name in (*checks, *queries, "GroupSampler", "Heartbeat", "KillSwitch", "Drill._make_ledger"):
         monkeypatch.setattr(f"steps.drills.run.{name}", MagicMock())
