@@ -50,12 +50,14 @@ class Poll:
     """An iterator for `for` and `async for` that yields once per attempt and sleeps between attempts.
 
     Each item is the number of seconds since the iterator was created. There is always at least one attempt. Iteration
-    stops after the first attempt that ends at or after the deadline.
+    stops after the first attempt that ends at or after the deadline. If `max_interval` is greater than `interval`, the
+    interval doubles after each sleep until it reaches `max_interval`.
     """
 
-    def __init__(self, deadline: float, interval: float) -> None:
+    def __init__(self, deadline: float, interval: float, max_interval: float = 0.0) -> None:
         self.deadline = deadline
         self._interval = interval
+        self._max_interval = max(interval, max_interval)
         self._started = now()
         self._attempted = False
 
@@ -69,6 +71,11 @@ class Poll:
         """Whether the deadline has passed. If it has, the current attempt is the last one."""
         return now() >= self.deadline
 
+    def _next_interval(self) -> float:
+        interval = self._interval
+        self._interval = min(interval * 2, self._max_interval)
+        return interval
+
     def __iter__(self) -> Self:
         return self
 
@@ -76,7 +83,7 @@ class Poll:
         if self._attempted:
             if self.expired:
                 raise StopIteration
-            _clock.sleep(self._interval)
+            _clock.sleep(self._next_interval())
         self._attempted = True
         return self.elapsed
 
@@ -87,7 +94,7 @@ class Poll:
         if self._attempted:
             if self.expired:
                 raise StopAsyncIteration
-            await _clock.sleep_async(self._interval)
+            await _clock.sleep_async(self._next_interval())
         self._attempted = True
         return self.elapsed
 
@@ -103,6 +110,11 @@ def poll(seconds: float, interval: float) -> Poll:
         raise TimedOut(f"Pod {name} was not ready after 60 s.")
     """
     return Poll(now() + seconds, interval)
+
+
+def poll_with_backoff(seconds: float, interval: float, max_interval: float) -> Poll:
+    """Like `poll`, but double the interval after each sleep, up to `max_interval`."""
+    return Poll(now() + seconds, interval, max_interval)
 
 
 def poll_until(deadline: float, interval: float) -> Poll:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Collection
 from typing import Any, TypeVar
 
@@ -10,6 +9,7 @@ from steps.dumps.restore_state import LOCK
 from steps.errors import Temporary
 from steps.log import log
 from steps.mysql.connection import query
+from steps.polling import poll_with_backoff
 from steps.restore.rows import Target
 from steps.restore.staging import Name, qualified
 
@@ -45,9 +45,7 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[A
     Raises:
         Temporary: Other sessions held locks in `schemas` for PATIENCE_SECONDS, or the server is unavailable.
     """
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    pause = 0.5
-    while True:
+    for _ in poll_with_backoff(PATIENCE_SECONDS, interval=0.5, max_interval=MAX_PAUSE_SECONDS):
         try:
             with target.session() as connection:
                 query(connection, f"SET lock_wait_timeout = {LOCK_WAIT_SECONDS}, wait_timeout = {IDLE_SECONDS}")
@@ -61,14 +59,11 @@ def with_short_locks(target: Target, schemas: Collection[str], work: Callable[[A
                 raise
         holders = _lock_holders(target, schemas)
         log("table-locks-awaited", sessions=holders)
-        if time.monotonic() > deadline:
-            raise Temporary(
-                f"The restore could not lock its tables within {PATIENCE_SECONDS:.0f} s. Sessions with locks in "
-                f"{', '.join(sorted(schemas))}: {', '.join(holders) or 'none now'}. Wait for their transactions to "
-                "end, then run the same restore again. KILL also ends them, but discards their uncommitted changes."
-            )
-        time.sleep(pause)
-        pause = min(pause * 2, MAX_PAUSE_SECONDS)
+    raise Temporary(
+        f"The restore could not lock its tables within {PATIENCE_SECONDS:.0f} s. Sessions with locks in "
+        f"{', '.join(sorted(schemas))}: {', '.join(holders) or 'none now'}. Wait for their transactions to "
+        "end, then run the same restore again. KILL also ends them, but discards their uncommitted changes."
+    )
 
 
 def lock_tables(connection: Any, tables: Collection[Name]) -> None:

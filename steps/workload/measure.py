@@ -29,6 +29,7 @@ from steps.kube.client import Kube
 from steps.log import log
 from steps.mysql.connection import ROUTER_RW_PORT, Credentials, require_verified_router
 from steps.mysql.primary import primary_session
+from steps.polling import poll
 from steps.workload import ledger_table
 from steps.workload.app_endpoint import AppEndpoint, find_app_endpoint
 from steps.workload.attempts import Outcome
@@ -222,13 +223,12 @@ class WorkloadMeasurement:
             TimedOut: The server acknowledged no write that started after this call.
         """
         started_at = self._clock()
-        while self._clock() - started_at < limit:
+        for _ in poll(limit, interval=TICK_SECONDS):
             for attempts in self._ledger.attempts("write"):
                 for attempt in attempts[-5:]:
                     acknowledged = attempt.outcome is Outcome.ACKNOWLEDGED and attempt.end is not None
                     if acknowledged and attempt.server == server and attempt.start > started_at:
                         return self._clock() - started_at
-            threading.Event().wait(TICK_SECONDS)
         last_attempts = [attempts[-1] for attempts in self._ledger.attempts("write") if attempts]
         attempts_text = ", ".join(f"{a.outcome} by {a.server or 'no server'} (error {a.code})" for a in last_attempts)
         raise TimedOut(
@@ -281,6 +281,7 @@ class WorkloadMeasurement:
         return impact
 
     def _wait_until_steady(self) -> None:
+        # This loop does not use `poll`, because its deadline includes a period on the measurement clock.
         limit = self._clock() + STEADY_SECONDS + STEADY_LIMIT_SECONDS
         while True:
             threading.Event().wait(TICK_SECONDS)

@@ -15,7 +15,6 @@ import ssl
 import subprocess
 import sys
 import threading
-import time
 import urllib.error
 import urllib.request
 from contextlib import closing, contextmanager, suppress
@@ -24,6 +23,7 @@ from typing import Any
 
 import pytest
 from platform_help import free_network
+from waiting import eventually
 
 from steps.kube import client
 from tiphys.local.apiserver.__main__ import serve
@@ -63,16 +63,19 @@ class ApiServer:
 
     def start(self) -> None:
         self._launch()
-        deadline = time.monotonic() + 60
-        while True:
-            try:
-                self.request("GET", "/readyz")
-                break
-            except (OSError, urllib.error.URLError, FileNotFoundError):
-                if not self._lives() or time.monotonic() > deadline:
-                    raise AssertionError(self.log()) from None
-                time.sleep(0.01)
+        try:
+            eventually(self._answers, "the API server to answer", seconds=60, interval=0.01)
+        except AssertionError as error:
+            raise AssertionError(f"{error}\n{self.log()}") from None
         write_kubeconfig(self.settings)
+
+    def _answers(self) -> bool:
+        try:
+            self.request("GET", "/readyz")
+        except OSError:
+            assert self._lives(), "the API server exited"
+            return False
+        return True
 
     def stop(self) -> None:
         self._loop.call_soon_threadsafe(self._serving.cancel)

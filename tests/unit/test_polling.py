@@ -2,7 +2,7 @@
 
 import pytest
 
-from steps.polling import Clock, now, poll, poll_until, use_clock
+from steps.polling import Clock, now, poll, poll_until, poll_with_backoff, use_clock
 
 
 class ManualClock(Clock):
@@ -26,6 +26,10 @@ def clock():
 
 def test_attempts_repeat_at_the_interval_until_the_timeout(clock):
     assert list(poll(10, interval=4)) == [0, 4, 8, 12]
+
+
+def test_backoff_doubles_the_interval_up_to_its_maximum(clock):
+    assert list(poll_with_backoff(15, interval=0.5, max_interval=5)) == [0, 0.5, 1.5, 3.5, 7.5, 12.5, 17.5]
 
 
 @pytest.mark.parametrize("seconds", [0, -5])
