@@ -5,14 +5,11 @@ from __future__ import annotations
 import hashlib
 import io
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from steps.errors import StepError, Temporary
 from steps.log import log
 from steps.s3.retry import translate_errors, with_retries
-
-if TYPE_CHECKING:
-    from steps.s3.bucket import Bucket
 
 MAX_PARTS = 10_000
 """Maximum number of parts in an S3 multipart upload.
@@ -33,6 +30,28 @@ class Sealer(Protocol):
         ...
 
 
+class _Bucket(Protocol):
+    """The attributes of `steps.s3.bucket.Bucket` that an upload needs."""
+
+    client: Any
+    name: str
+    prefix: str
+    write: dict[str, str]
+    checksum: bool
+    part_bytes: int
+
+    @property
+    def own(self) -> _Bucket: ...
+
+    def full_key(self, key: str) -> str: ...
+
+    def keys(self, prefix: str) -> dict[str, int]: ...
+
+    def put(self, key: str, content: bytes) -> None: ...
+
+    def crc32_argument(self, content: bytes) -> dict[str, str]: ...
+
+
 class Upload:
     """A streaming upload of one object that keeps at most one part in memory.
 
@@ -46,7 +65,7 @@ class Upload:
         size: Number of bytes sent so far. After `finish`, this is the size of the object.
     """
 
-    def __init__(self, bucket: Bucket, key: str, sealer: Callable[[str], Sealer] | None = None) -> None:
+    def __init__(self, bucket: _Bucket, key: str, sealer: Callable[[str], Sealer] | None = None) -> None:
         self.bucket, self.key = bucket, key
         self.size = 0
         self._sha256 = hashlib.sha256()
