@@ -1,12 +1,15 @@
 """Fixtures for API servers and S3. All tests in tests/servers can use them."""
 
 from contextlib import closing
+from uuid import uuid4
 
 import boto3
 import pytest
 from apiserver_help import ApiServer
 from backup_server import test_address, versity_bucket
 from s3_faults import faulty_s3
+
+from steps.s3.bucket import Bucket
 
 S3_NETWORK = 96
 
@@ -66,3 +69,22 @@ def moto_client():
     with closing(boto3.client("s3", endpoint_url=f"http://{host}:{port}", **keys)) as client:
         yield client
     server.stop()
+
+
+@pytest.fixture(scope="module")
+def moto_bucket(moto_client):
+    """A bucket on moto that is empty when the module starts."""
+    return _new_bucket(moto_client)
+
+
+@pytest.fixture
+def own_moto_bucket(moto_client):
+    """A bucket on moto for one test."""
+    return _new_bucket(moto_client)
+
+
+def _new_bucket(client):
+    # All moto servers in one process share their buckets, so the name must be unique.
+    name = f"test-{uuid4().hex}"
+    client.create_bucket(Bucket=name)
+    return Bucket(client, name)

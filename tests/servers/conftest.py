@@ -12,7 +12,7 @@ import pytest
 from mysql_group import MEMBER, THREE, Server, as_new, group_as_new, mysql_group
 from recovery_help import archive_bucket, archive_client, copy, second_server, source
 from rerun_help import pytest_runtest_setup
-from server_fixtures import api, bucket, empty_bucket, faulty, kube, moto_client, own_api
+from server_fixtures import api, bucket, empty_bucket, faulty, kube, moto_bucket, moto_client, own_api, own_moto_bucket
 
 from steps.mysql.driver import tls_context
 from tiphys.local.s3.programs import find_versitygw
@@ -26,8 +26,10 @@ __all__ = [
     "empty_bucket",
     "faulty",
     "kube",
+    "moto_bucket",
     "moto_client",
     "own_api",
+    "own_moto_bucket",
     "pytest_runtest_setup",
     "second_server",
     "source",

@@ -34,12 +34,6 @@ REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}
 
 
-@pytest.fixture(scope="module")
-def bucket(moto_client: Any) -> Bucket:
-    moto_client.create_bucket(Bucket="dumps")
-    return Bucket(moto_client, "dumps")
-
-
 @contextmanager
 def plain_connection() -> Iterator[Any]:
     """Yield a connection that allows LOAD DATA LOCAL and does not use Tiphys's connection code."""
@@ -123,7 +117,9 @@ def dumped(bucket: Bucket, include: str, bytes_per_chunk: int = 512_000) -> tupl
 
 
 @pytest.fixture(scope="module")
-def shop(server: Server, bucket: Bucket, tmp_path_factory: pytest.TempPathFactory) -> tuple[Manifest, dict[str, bytes]]:
+def shop(
+    server: Server, moto_bucket: Bucket, tmp_path_factory: pytest.TempPathFactory
+) -> tuple[Manifest, dict[str, bytes]]:
     with plain_connection() as connection:
         fill_from(
             connection,
@@ -133,7 +129,7 @@ def shop(server: Server, bucket: Bucket, tmp_path_factory: pytest.TempPathFactor
         for statement in statements((REFERENCE_DUMP / "@.users.sql").read_text()):
             query(connection, statement)
         query(connection, "ANALYZE TABLE shop.customer, shop.orders, shop.code, shop.log_unique, shop.vacant")
-    return dumped(bucket, "shop")
+    return dumped(moto_bucket, "shop")
 
 
 def test_reference_dump_loads_with_the_expected_checksums(
@@ -290,7 +286,7 @@ VALUES = [
 ]
 
 
-def test_every_column_type_round_trips(server: Server, bucket: Bucket, connection: Any, tmp_path: Path) -> None:
+def test_every_column_type_round_trips(server: Server, moto_bucket: Bucket, connection: Any, tmp_path: Path) -> None:
     schema = "odd @/%`ü.name"
     query(connection, "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00'")
     query(connection, f"CREATE SCHEMA {quoted(schema)} DEFAULT CHARACTER SET latin2")
@@ -312,7 +308,7 @@ def test_every_column_type_round_trips(server: Server, bucket: Bucket, connectio
     before = {t: query(connection, f"CHECKSUM TABLE {quoted(t)}")[0][1] for t in tables}
     created = {t: query(connection, f"SHOW CREATE TABLE {quoted(t)}") for t in tables}
     floats = query(connection, "SELECT id, CAST(fl AS DOUBLE), db, dc FROM types ORDER BY id")
-    manifest, files = dumped(bucket, "odd*")
+    manifest, files = dumped(moto_bucket, "odd*")
     assert manifest.keyless == [f"{schema}.keyless"]
     query(connection, f"DROP SCHEMA {quoted(schema)}")
     fill_from(connection, files, tmp_path)
@@ -324,7 +320,7 @@ def test_every_column_type_round_trips(server: Server, bucket: Bucket, connectio
 
 
 def test_rows_much_longer_than_the_statistics_suggest_round_trip(
-    server: Server, bucket: Bucket, connection: Any, tmp_path: Path
+    server: Server, moto_bucket: Bucket, connection: Any, tmp_path: Path
 ) -> None:
     query(connection, "CREATE SCHEMA wide")
     query(connection, "CREATE TABLE wide.wide (id INT PRIMARY KEY, n INT, b LONGBLOB)")
@@ -333,7 +329,7 @@ def test_rows_much_longer_than_the_statistics_suggest_round_trip(
         query(connection, "INSERT INTO wide.wide VALUES (%s, 1, REPEAT('x', 2500000))", [number])
     query(connection, "INSERT INTO wide.wide VALUES (2000000000, NULL, REPEAT('y', 13000000)), (-2147483648, 1, NULL)")
     before = query(connection, "CHECKSUM TABLE wide.wide")
-    manifest, files = dumped(bucket, "wide")
+    manifest, files = dumped(moto_bucket, "wide")
     assert manifest.rows == 8
     query(connection, "DROP SCHEMA wide")
     fill_from(connection, files, tmp_path)
@@ -341,7 +337,7 @@ def test_rows_much_longer_than_the_statistics_suggest_round_trip(
 
 
 @pytest.mark.soak
-def test_row_near_max_allowed_packet_is_dumped(server: Server, bucket: Bucket, connection: Any) -> None:
+def test_row_near_max_allowed_packet_is_dumped(server: Server, moto_bucket: Bucket, connection: Any) -> None:
     limit = query(connection, "SELECT @@max_allowed_packet")[0][0]
     query(connection, "CREATE SCHEMA huge")
     query(connection, "CREATE TABLE huge.huge (id INT PRIMARY KEY, b LONGBLOB, t LONGTEXT)")
@@ -354,7 +350,7 @@ def test_row_near_max_allowed_packet_is_dumped(server: Server, bucket: Bucket, c
         connection, f"INSERT INTO huge.huge VALUES (2, '', REPEAT('t\\n', {exact} DIV 2)), (3, REPEAT('y', {exact}), 1)"
     )
     query(connection, "INSERT INTO huge.huge VALUES (4, 'last', 'one')")
-    manifest, files = dumped(bucket, "huge")
+    manifest, files = dumped(moto_bucket, "huge")
     lines = b"".join(rows_of(files[n]) for n in sorted(files) if n.endswith(".zst")).split(b"\n")[:-1]
     query(connection, "DROP SCHEMA huge")
     assert manifest.rows == len(lines) == 4
@@ -366,12 +362,12 @@ def test_row_near_max_allowed_packet_is_dumped(server: Server, bucket: Bucket, c
 
 
 def test_backup_of_a_read_only_server_succeeds_and_adds_no_gtid(
-    shop: tuple[Manifest, dict[str, bytes]], bucket: Bucket, connection: Any
+    shop: tuple[Manifest, dict[str, bytes]], moto_bucket: Bucket, connection: Any
 ) -> None:
     executed = query(connection, "SELECT @@gtid_executed")
     query(connection, "SET GLOBAL super_read_only = ON")
     try:
-        manifest, _ = dumped(bucket, "shop")
+        manifest, _ = dumped(moto_bucket, "shop")
     finally:
         query(connection, "SET GLOBAL super_read_only = OFF, read_only = OFF")
     assert manifest.rows == 9100
@@ -386,7 +382,7 @@ def transactions(gtids: str) -> int:
 
 
 def test_backup_under_write_load_is_consistent_with_its_gtid_set(
-    server: Server, bucket: Bucket, connection: Any, tmp_path: Path
+    server: Server, moto_bucket: Bucket, connection: Any, tmp_path: Path
 ) -> None:
     query(connection, "CREATE SCHEMA busy")
     for table in ("a", "b"):
@@ -404,7 +400,7 @@ def test_backup_under_write_load_is_consistent_with_its_gtid_set(
     writer = threading.Thread(target=write)
     writer.start()
     try:
-        manifests = [dumped(bucket, "busy")[0] for _ in range(2)]
+        manifests = [dumped(moto_bucket, "busy")[0] for _ in range(2)]
     finally:
         stop.set()
         writer.join()

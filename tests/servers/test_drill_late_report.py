@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import Any
 
 import pytest
 from click.testing import CliRunner
@@ -22,13 +21,6 @@ from workflows.failover_drill import build
 FOLDER = "runs/w/uid"
 
 
-@pytest.fixture
-def bucket(moto_client: Any, request: pytest.FixtureRequest) -> Bucket:
-    name = request.node.name.replace("_", "-")[:60].strip("-")
-    moto_client.create_bucket(Bucket=name)
-    return Bucket(moto_client, name)
-
-
 def put_measurement(bucket: Bucket, folder: Path) -> None:
     m = measurement(end="aborted", end_reason="the step received a stop signal (SIGTERM)")
     measurements.save(m, folder / "m")
@@ -36,11 +28,11 @@ def put_measurement(bucket: Bucket, folder: Path) -> None:
 
 
 def test_aborted_drill_uploads_its_own_measurement(
-    bucket: Bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+    own_moto_bucket: Bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     settings = {
-        "S3_ENDPOINT": bucket.client.meta.endpoint_url,
-        "S3_BUCKET": bucket.name,
+        "S3_ENDPOINT": own_moto_bucket.client.meta.endpoint_url,
+        "S3_BUCKET": own_moto_bucket.name,
         "AWS_ACCESS_KEY_ID": "a",
         "AWS_SECRET_ACCESS_KEY": "b",
         "S3_REGION": "us-east-1",
@@ -51,17 +43,17 @@ def test_aborted_drill_uploads_its_own_measurement(
     for name, value in settings.items():
         monkeypatch.setenv(name, value)
     save_outputs(stopped)
-    assert "TIPHYS_ARTIFACT_FOLDER" in capfd.readouterr().err and not bucket.keys("runs/")
+    assert "TIPHYS_ARTIFACT_FOLDER" in capfd.readouterr().err and not own_moto_bucket.keys("runs/")
     monkeypatch.setenv("TIPHYS_ARTIFACT_FOLDER", FOLDER)
     save_outputs(measurement())
-    assert not bucket.keys("runs/"), "Argo uploads the measurement of a completed drill"
+    assert not own_moto_bucket.keys("runs/"), "Argo uploads the measurement of a completed drill"
     save_outputs(stopped)
-    assert late_report(bucket, FOLDER, tmp_path).verdict == "ABORTED"
+    assert late_report(own_moto_bucket, FOLDER, tmp_path).verdict == "ABORTED"
 
 
-def test_late_report_is_built_from_the_measurement(bucket: Bucket, tmp_path: Path) -> None:
-    put_measurement(bucket, tmp_path)
-    outputs = late_report(bucket, FOLDER, tmp_path)
+def test_late_report_is_built_from_the_measurement(own_moto_bucket: Bucket, tmp_path: Path) -> None:
+    put_measurement(own_moto_bucket, tmp_path)
+    outputs = late_report(own_moto_bucket, FOLDER, tmp_path)
     assert (
         outputs.made
         and outputs.verdict == "ABORTED"
@@ -74,11 +66,11 @@ def test_late_report_is_built_from_the_measurement(bucket: Bucket, tmp_path: Pat
     assert "were not verified" in found["sentence"] and "received a stop signal" in outputs.html.read_text()
 
 
-def test_late_report_includes_an_earlier_verification(bucket: Bucket, tmp_path: Path) -> None:
-    put_measurement(bucket, tmp_path)
+def test_late_report_includes_an_earlier_verification(own_moto_bucket: Bucket, tmp_path: Path) -> None:
+    put_measurement(own_moto_bucket, tmp_path)
     verification.save(verified(measurement()), tmp_path / "v")
-    bucket.put(f"{FOLDER}/verification.json", (tmp_path / "v").read_bytes())
-    outputs = late_report(bucket, FOLDER, tmp_path)
+    own_moto_bucket.put(f"{FOLDER}/verification.json", (tmp_path / "v").read_bytes())
+    outputs = late_report(own_moto_bucket, FOLDER, tmp_path)
     assert outputs.json is not None and json.loads(outputs.json.read_text())["numbers"]["lost_writes"] == 0
 
 
@@ -105,11 +97,11 @@ def test_report_step_verifies_writes_unless_already_verified(tmp_path: Path, mon
     assert len(calls) == 1 and (outputs / "lost-writes").read_text() == "0"
 
 
-def test_no_late_report_without_a_measurement_or_if_a_report_exists(bucket: Bucket, tmp_path: Path) -> None:
-    assert not late_report(bucket, FOLDER, tmp_path).made
-    put_measurement(bucket, tmp_path)
-    bucket.put(f"{FOLDER}/report.json", b'{"verdict": "FAIL"}')
-    outputs = late_report(bucket, FOLDER, tmp_path)
+def test_no_late_report_without_a_measurement_or_if_a_report_exists(own_moto_bucket: Bucket, tmp_path: Path) -> None:
+    assert not late_report(own_moto_bucket, FOLDER, tmp_path).made
+    put_measurement(own_moto_bucket, tmp_path)
+    own_moto_bucket.put(f"{FOLDER}/report.json", b'{"verdict": "FAIL"}')
+    outputs = late_report(own_moto_bucket, FOLDER, tmp_path)
     assert not outputs.made and outputs.verdict == "FAIL", "the exit handler must keep the report step's verdict"
     assert outputs.html is None and not (tmp_path / "report.html").exists()
 

@@ -27,13 +27,6 @@ from steps.s3.bucket import Bucket
 Object = dict[str, Any]
 
 
-@pytest.fixture
-def bucket(moto_client: Any, request: pytest.FixtureRequest) -> Bucket:
-    name = f"b{abs(hash(request.node.name))}"
-    moto_client.create_bucket(Bucket=name)
-    return Bucket(moto_client, name)
-
-
 @pytest.fixture(autouse=True)
 def running_game_day(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("TIPHYS_ARTIFACT_FOLDER", raising=False)
@@ -102,11 +95,13 @@ def waits(item: Object) -> bool:
 
 
 @pytest.fixture
-def argo(kube: Kube, bucket: Bucket) -> Iterator[Callable[..., Argo]]:
+def argo(kube: Kube, own_moto_bucket: Bucket) -> Iterator[Callable[..., Argo]]:
     created: list[Argo] = []
 
     def begin(kind: type[Argo] = Argo, hold: set[str] | None = None, **verdicts: str) -> Argo:
-        item = kind(kube, bucket, {name.replace("_", "-"): verdict for name, verdict in verdicts.items()}, hold)
+        item = kind(
+            kube, own_moto_bucket, {name.replace("_", "-"): verdict for name, verdict in verdicts.items()}, hold
+        )
         item.start()
         created.append(item)
         return item
@@ -128,18 +123,20 @@ def game_day(
     return GameDay(kube, bucket, day_state, Rules(**rules), stop_reason, steady)
 
 
-def test_drill_inherits_the_instance_id_of_the_game_day(kube: Kube, bucket: Bucket, argo: Callable[..., Argo]) -> None:
+def test_drill_inherits_the_instance_id_of_the_game_day(
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]
+) -> None:
     kube.patch("workflows", "gd", {"metadata": {"labels": {INSTANCE_LABEL: "dba"}}})
     argo()
-    game_day(kube, bucket, "switchover").run()
+    game_day(kube, own_moto_bucket, "switchover").run()
     assert kube.get("workflows", "gd-01-switchover")["metadata"]["labels"][INSTANCE_LABEL] == "dba"
 
 
 def test_drills_run_in_sequence_and_results_are_stored(
-    kube: Kube, bucket: Bucket, argo: Callable[..., Argo], tmp_path: Path
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo], tmp_path: Path
 ) -> None:
     controller = argo(gd_02_crash="FAIL")
-    game_day(kube, bucket, "switchover, crash:writers=8, drain-node:switchover-first=true").run()
+    game_day(kube, own_moto_bucket, "switchover, crash:writers=8, drain-node:switchover-first=true").run()
     assert controller.seen == ["gd-01-switchover", "gd-02-crash", "gd-03-drain-node"] and controller.together == 1
     created = {item["metadata"]["name"]: item for item in stop_drills.drill_workflows(kube, "gd")}
     given = {p["name"]: p["value"] for p in created["gd-02-crash"]["spec"]["arguments"]["parameters"]}
@@ -152,7 +149,7 @@ def test_drills_run_in_sequence_and_results_are_stored(
     }
     uid = kube.get("workflows", "gd")["metadata"]["uid"]
     assert {item["metadata"]["ownerReferences"][0]["uid"] for item in created.values()} == {uid}
-    day_state = state.load(bucket, "gd")
+    day_state = state.load(own_moto_bucket, "gd")
     assert (
         day_state is not None
         and day_state.ended_at
@@ -161,24 +158,26 @@ def test_drills_run_in_sequence_and_results_are_stored(
     )
 
     for _ in range(2):  # Generating the report again must not add a duplicate to the drill history.
-        reported, result = make(bucket, day_state, GameDayOptions(), tmp_path)
+        reported, result = make(own_moto_bucket, day_state, GameDayOptions(), tmp_path)
     assert reported.verdict == "FAIL" and reported.drills_passed == "2 of 3" and result.score < 100
-    assert len(bucket.keys(history.PREFIX)) == 3
-    assert bucket.get("runs/gd/drills/02-crash.html") == b"page of gd-02-crash"
+    assert len(own_moto_bucket.keys(history.PREFIX)) == 3
+    assert own_moto_bucket.get("runs/gd/drills/02-crash.html") == b"page of gd-02-crash"
     assert 'href="drills/02-crash.html"' in (tmp_path / "report.html").read_text()
-    kept = history.read(bucket, "tiphys", "demo", "crash", history.datetime.now(history.UTC))
+    kept = history.read(own_moto_bucket, "tiphys", "demo", "crash", history.datetime.now(history.UTC))
     assert [(item.run, item.verdict, item.like["writers"]) for item in kept] == [("gd-02-crash", "FAIL", "8")]
 
 
-def test_on_failure_stop_skips_the_remaining_drills(kube: Kube, bucket: Bucket, argo: Callable[..., Argo]) -> None:
+def test_on_failure_stop_skips_the_remaining_drills(
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]
+) -> None:
     controller = argo(gd_01_switchover="INVALID")
-    day = game_day(kube, bucket, "switchover, crash", on_failure="stop")
+    day = game_day(kube, own_moto_bucket, "switchover, crash", on_failure="stop")
     day.run()
     assert controller.seen == ["gd-01-switchover"] and "on-failure is set to stop" in day.state.stopped
     assert sorted(day.state.looks) == [0, 1], "the cluster is checked after the last drill that ran"
 
 
-def test_no_drill_starts_on_an_unsteady_cluster(kube: Kube, bucket: Bucket, argo: Callable[..., Argo]) -> None:
+def test_no_drill_starts_on_an_unsteady_cluster(kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]) -> None:
     controller = argo()
 
     def check(kube: Kube, cluster: str) -> ClusterStatus:
@@ -189,16 +188,16 @@ def test_no_drill_starts_on_an_unsteady_cluster(kube: Kube, bucket: Bucket, argo
         )
 
     day_state = state.State("gd", "tiphys", "demo", state.now(), plan.read("switchover, crash"))
-    GameDay(kube, bucket, day_state, Rules(steady_limit_seconds=0.2), check=check).run()
+    GameDay(kube, own_moto_bucket, day_state, Rules(steady_limit_seconds=0.2), check=check).run()
     assert controller.seen == ["gd-01-switchover"] and "not steady" in day_state.stopped
 
 
 def test_evicted_step_resumes_without_starting_a_drill_twice(
-    kube: Kube, bucket: Bucket, argo: Callable[..., Argo], monkeypatch: pytest.MonkeyPatch
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TIPHYS_WORKFLOW", "gd")
     controller = argo(hold={"gd-01-switchover"})
-    first = game_day(kube, bucket, "switchover, crash", lambda: "SIGTERM" if controller.seen else "")
+    first = game_day(kube, own_moto_bucket, "switchover, crash", lambda: "SIGTERM" if controller.seen else "")
     with pytest.raises(Temporary, match="resumes when this step is restarted"):
         first.run()
     assert not stop_drills.stopping(kube.get("workflows", "gd-01-switchover")), (
@@ -206,32 +205,32 @@ def test_evicted_step_resumes_without_starting_a_drill_twice(
     )
     uid = kube.get("workflows", "gd-01-switchover")["metadata"]["uid"]
     controller.hold.clear()
-    second = game_day(kube, bucket, "switchover, crash")
+    second = game_day(kube, own_moto_bucket, "switchover, crash")
     second.run()
     assert second.state.children[1].uid == uid and controller.seen == ["gd-01-switchover", "gd-02-crash"]
     assert not second.state.stopped
 
 
 def test_drill_started_before_the_state_was_saved_is_adopted(
-    kube: Kube, bucket: Bucket, argo: Callable[..., Argo]
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]
 ) -> None:
     day_state = state.State("gd", "tiphys", "demo", state.now(), plan.read("switchover"))
     uid = kube.get("workflows", "gd")["metadata"]["uid"]
     created = drill_runs.start(kube, drill_runs.manifest(day_state, uid, 1, day_state.entries[0]))
     argo()
-    day = game_day(kube, bucket, "switchover")
+    day = game_day(kube, own_moto_bucket, "switchover")
     day.run()
     assert day.state.children[1].uid == created["metadata"]["uid"]
 
 
-def test_unrelated_workflow_with_the_same_name_is_refused(kube: Kube, bucket: Bucket) -> None:
+def test_unrelated_workflow_with_the_same_name_is_refused(kube: Kube, own_moto_bucket: Bucket) -> None:
     kube.create("workflows", workflow("gd-01-switchover"))
     with pytest.raises(Refused, match="not belong to this game day"):
-        game_day(kube, bucket, "switchover").run()
+        game_day(kube, own_moto_bucket, "switchover").run()
 
 
 def test_stopping_the_game_day_stops_its_drill(
-    kube: Kube, bucket: Bucket, argo: Callable[..., Argo], tmp_path: Path
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo], tmp_path: Path
 ) -> None:
     controller = argo(hold={"gd-01-switchover"})
 
@@ -240,17 +239,17 @@ def test_stopping_the_game_day_stops_its_drill(
             kube.patch("workflows", "gd", {"spec": {"shutdown": "Stop"}})
         return "SIGTERM" if controller.seen else ""
 
-    day = game_day(kube, bucket, "switchover, crash", stop_reason)
+    day = game_day(kube, own_moto_bucket, "switchover, crash", stop_reason)
     day.run()
     assert controller.seen == ["gd-01-switchover"] and day.state.stopped == "the game day was stopped"
     assert stop_drills.stopping(kube.get("workflows", "gd-01-switchover"))
     assert day.state.children[1].phase == "Failed" and day.state.children[1].report
-    reported, _ = make(bucket, day.state, GameDayOptions(), tmp_path)
+    reported, _ = make(own_moto_bucket, day.state, GameDayOptions(), tmp_path)
     assert reported.verdict == "ABORTED"
 
 
 def test_kill_switch_stops_the_game_day(
-    kube: Kube, bucket: Bucket, argo: Callable[..., Argo], monkeypatch: pytest.MonkeyPatch
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(run, "SWITCH_GRACE_SECONDS", 0.0)
     controller = argo(hold={"gd-01-switchover"})
@@ -260,16 +259,16 @@ def test_kill_switch_stops_the_game_day(
             kube.patch("configmaps", "tiphys-settings", {"data": {"drills": "off"}})
         return ""
 
-    day = game_day(kube, bucket, "switchover, crash", disable_drills)
+    day = game_day(kube, own_moto_bucket, "switchover, crash", disable_drills)
     day.run()
     assert controller.seen == ["gd-01-switchover"] and "kill switch" in day.state.stopped
 
 
 def test_drill_over_its_time_limit_is_stopped_and_the_next_one_runs(
-    kube: Kube, bucket: Bucket, argo: Callable[..., Argo]
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]
 ) -> None:
     controller = argo(hold={"gd-01-switchover"})
-    day = game_day(kube, bucket, "switchover, crash", drill_limit_seconds=1.0)
+    day = game_day(kube, own_moto_bucket, "switchover, crash", drill_limit_seconds=1.0)
     day.run()
     assert controller.seen == ["gd-01-switchover", "gd-02-crash"] and not day.state.stopped
     assert "exceeded its time limit" in day.state.children[1].message
@@ -291,9 +290,11 @@ class ApprovalArgo(Argo):
         return {"ask": node}
 
 
-def test_game_day_approval_also_approves_its_drills(kube: Kube, bucket: Bucket, argo: Callable[..., Argo]) -> None:
+def test_game_day_approval_also_approves_its_drills(
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]
+) -> None:
     argo(ApprovalArgo)
-    day = game_day(kube, bucket, "switchover", approved=True)
+    day = game_day(kube, own_moto_bucket, "switchover", approved=True)
     day.run()
     node = kube.get("workflows", "gd-01-switchover")["status"]["nodes"]["ask"]
     assert node["phase"] == "Succeeded" and node["outputs"]["parameters"] == [{"name": "approve", "value": "YES"}]
@@ -301,7 +302,7 @@ def test_game_day_approval_also_approves_its_drills(kube: Kube, bucket: Bucket, 
 
 @pytest.mark.parametrize("how", ["stopped", "deleted"])
 def test_no_drill_starts_after_the_game_day_has_ended(
-    kube: Kube, bucket: Bucket, monkeypatch: pytest.MonkeyPatch, how: str
+    kube: Kube, own_moto_bucket: Bucket, monkeypatch: pytest.MonkeyPatch, how: str
 ) -> None:
     """The step receives SIGTERM only some time after its workflow is stopped or deleted."""
     monkeypatch.setenv("TIPHYS_WORKFLOW", "gd")
@@ -310,7 +311,7 @@ def test_no_drill_starts_after_the_game_day_has_ended(
         kube.delete("workflows", "gd")
     else:
         kube.patch("workflows", "gd", {"spec": {"shutdown": "Stop"}})
-    day = game_day(kube, bucket, "switchover", drill_limit_seconds=0.5)
+    day = game_day(kube, own_moto_bucket, "switchover", drill_limit_seconds=0.5)
     day.run()
     assert (
         day.state.stopped == f"the game day was {how}"
@@ -348,16 +349,18 @@ def test_running_drill_has_no_owner_reference(kube: Kube) -> None:
         assert (found and [item["name"] for item in found]) == owners
 
 
-def test_drill_is_not_approved_without_game_day_approval(kube: Kube, bucket: Bucket, argo: Callable[..., Argo]) -> None:
+def test_drill_is_not_approved_without_game_day_approval(
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo]
+) -> None:
     argo(ApprovalArgo)
-    day = game_day(kube, bucket, "switchover", drill_limit_seconds=0.5)
+    day = game_day(kube, own_moto_bucket, "switchover", drill_limit_seconds=0.5)
     day.run()
     found = kube.get("workflows", "gd-01-switchover")
     assert stop_drills.stopping(found) and found["status"]["nodes"]["ask"]["phase"] == "Running"
 
 
 def test_exit_handler_stops_and_reports_a_killed_game_day(
-    kube: Kube, bucket: Bucket, argo: Callable[..., Argo], tmp_path: Path
+    kube: Kube, own_moto_bucket: Bucket, argo: Callable[..., Argo], tmp_path: Path
 ) -> None:
     """Make the same calls that the exit handler makes after Stop has ended the step."""
     day_state = state.State("gd", "tiphys", "demo", state.now(), plan.read("switchover, crash"))
@@ -368,7 +371,7 @@ def test_exit_handler_stops_and_reports_a_killed_game_day(
     assert stop_drills.stop_all(kube, "gd", 120.0) == []
     finalize(kube, day_state)
     assert day_state.stopped and day_state.children[1].report
-    reported, result = make(bucket, day_state, GameDayOptions(), tmp_path)
+    reported, result = make(own_moto_bucket, day_state, GameDayOptions(), tmp_path)
     assert reported.verdict == "ABORTED" and [item.verdict for item in result.drills] == ["ABORTED", "NOT RUN"]
 
 

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 import yaml
-from apiserver_help import ApiServer, needs_kubectl
+from apiserver_help import needs_kubectl
 from overlay_help import MANIFESTS, named
 
 from tiphys.install import applyset, artifacts, kustomize, parts
@@ -89,12 +89,6 @@ def test_component_of_a_part_selects_from_an_overlay(tmp_path, part):
     assert named(objects) == named(expected(part, "team-a", "overlays/production"))
 
 
-@pytest.fixture
-def api(tmp_path):
-    with ApiServer(tmp_path) as running:
-        yield running
-
-
 def set_kill_switch(api, value):
     """Set the kill switch and take ownership of the field, as `kubectl patch` would.
 
@@ -112,35 +106,35 @@ def kill_switch(api):
 
 
 @pytest.mark.parametrize(("value", "after"), [("off", "off"), ("on", None)])
-async def test_local_platform_removes_the_kill_switch_only_if_it_was_not_changed(api, value, after):
-    async with LocalKube.from_home(api.home) as kube:
+async def test_local_platform_removes_the_kill_switch_only_if_it_was_not_changed(own_api, value, after):
+    async with LocalKube.from_home(own_api.home) as kube:
         await manifests.apply(kube, [RELEASED_SETTINGS])
-        set_kill_switch(api, value)
+        set_kill_switch(own_api, value)
         await manifests.apply(kube, [SETTINGS])
-    assert kill_switch(api) == after
+    assert kill_switch(own_api) == after
 
 
 @pytest.mark.parametrize(("value", "after"), [("off", "off"), ("on", None)])
-def test_install_removes_the_kill_switch_only_if_it_was_not_changed(api, value, after):
-    kube = Kube(Cluster(Address(api.settings.kubeconfig, None, "tiphys")), "tiphys")
+def test_install_removes_the_kill_switch_only_if_it_was_not_changed(own_api, value, after):
+    kube = Kube(Cluster(Address(own_api.settings.kubeconfig, None, "tiphys")), "tiphys")
     kube.apply(applyset.member(RELEASED_SETTINGS, "tiphys"), force=False)
-    set_kill_switch(api, value)
+    set_kill_switch(own_api, value)
     (change,) = make_plan(kube, [SETTINGS], force=True, report=lambda done, total: None).changes
     kube.apply(change.wanted, force=True)
-    assert kill_switch(api) == after
+    assert kill_switch(own_api) == after
 
 
 @needs_kubectl
 @pytest.mark.soak
 @pytest.mark.parametrize(("prepared", "after"), [(True, "off"), (False, None)])
-def test_kubectl_apply_keeps_the_kill_switch_only_after_the_documented_command(api, prepared, after):
-    api.kubectl("apply", "-f", "-", given=json.dumps(RELEASED_SETTINGS))
-    set_kill_switch(api, "off")
+def test_kubectl_apply_keeps_the_kill_switch_only_after_the_documented_command(own_api, prepared, after):
+    own_api.kubectl("apply", "-f", "-", given=json.dumps(RELEASED_SETTINGS))
+    set_kill_switch(own_api, "off")
     if prepared:
-        api.kubectl("annotate", "configmap", "tiphys-settings", f"{manifests.APPLIED}-")
-    api.kubectl("apply", "-f", "-", given=json.dumps(SETTINGS))
-    assert kill_switch(api) == after
+        own_api.kubectl("annotate", "configmap", "tiphys-settings", f"{manifests.APPLIED}-")
+    own_api.kubectl("apply", "-f", "-", given=json.dumps(SETTINGS))
+    assert kill_switch(own_api) == after
 
-    set_kill_switch(api, "off")
-    api.kubectl("apply", "-f", "-", given=json.dumps(SETTINGS))
-    assert kill_switch(api) == "off"
+    set_kill_switch(own_api, "off")
+    own_api.kubectl("apply", "-f", "-", given=json.dumps(SETTINGS))
+    assert kill_switch(own_api) == "off"

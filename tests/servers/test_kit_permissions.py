@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
-from apiserver_help import ApiServer, pod
+from apiserver_help import pod
 from book_help import make_book
 from drill_facts import topology
 from rbac_proxy import acting_as
@@ -43,15 +43,9 @@ KIT_ROLES = [item for item in ALL_ROLES if parts.part_of(item) == parts.KIT]
 
 
 @pytest.fixture
-def api(tmp_path):
-    with ApiServer(tmp_path) as running:
-        yield running
-
-
-@pytest.fixture
-def admin(api, monkeypatch):
+def admin(own_api, monkeypatch):
     monkeypatch.setattr(undo, "PRIMARY_TIMEOUT", 0.0)
-    with api.connect() as kube:
+    with own_api.connect() as kube:
         make_book(kube)
         kube.create("nodes", {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node-1"}})
         for name in ("demo", "other"):
@@ -88,59 +82,59 @@ def inspect_as_drill(api, admin, roles):
             assert account.writes == account.denied == []
 
 
-def test_reap_without_node_permissions_releases_a_stale_lock(api, admin):
+def test_reap_without_node_permissions_releases_a_stale_lock(own_api, admin):
     cluster_lock.acquire(admin, "demo", ClusterLock("gone", "switchover", cluster_lock.now()))
-    with acting_as(api, "tiphys-reap", KIT_ROLES) as account:
+    with acting_as(own_api, "tiphys-reap", KIT_ROLES) as account:
         assert reap.function(namespace="tiphys").reaped == 1
     assert account.denied == [("GET", "/api/v1/nodes")]
     assert not is_locked(admin, "demo")
 
 
-def test_reap_reports_a_cordon_that_it_may_not_remove_and_cleans_up_the_rest(api, admin):
+def test_reap_reports_a_cordon_that_it_may_not_remove_and_cleans_up_the_rest(own_api, admin):
     start_drain(admin, "drain-1")
     cluster_lock.acquire(admin, "other", ClusterLock("gone", "switchover", cluster_lock.now()))
     for _ in range(2):
         with pytest.raises(CordonNotRemoved, match=r"drain-1 may have left a node cordoned.*--only-node-permissions"):
-            run_reap(api, KIT_ROLES)
+            run_reap(own_api, KIT_ROLES)
         assert is_cordoned(admin)
         assert not is_locked(admin, "demo") and not is_locked(admin, "other")
 
-    run_reap(api, ALL_ROLES)
+    run_reap(own_api, ALL_ROLES)
     assert not is_cordoned(admin)
     assert journal.entries(admin) == []
 
 
-def test_command_in_the_cordon_error_lets_reap_succeed_again(api, admin):
+def test_command_in_the_cordon_error_lets_reap_succeed_again(own_api, admin):
     start_drain(admin, "drain-1")
     with pytest.raises(CordonNotRemoved) as error:
-        run_reap(api, KIT_ROLES)
+        run_reap(own_api, KIT_ROLES)
     words = shlex.split(re.findall("`(kubectl .*?)`", str(error.value))[-1])
     admin.patch("configmaps", words[-3], json.loads(words[-1]))
-    assert run_reap(api, KIT_ROLES).reaped == 0
+    assert run_reap(own_api, KIT_ROLES).reaped == 0
 
 
-def test_exit_handler_without_node_permissions_fails_and_releases_the_lock(api, admin):
+def test_exit_handler_without_node_permissions_fails_and_releases_the_lock(own_api, admin):
     start_drain(admin, "drain-1")
-    with acting_as(api, "tiphys-drains", KIT_ROLES), pytest.raises(CordonNotRemoved):
+    with acting_as(own_api, "tiphys-drains", KIT_ROLES), pytest.raises(CordonNotRemoved):
         undo.drill_undo.function(namespace="tiphys", cluster="demo", workflow="drain-1", keep_ledger=True)
     assert not is_locked(admin, "demo")
 
 
-def test_reap_keeps_the_cordon_of_a_drill_with_the_same_name_in_another_namespace(api, admin):
+def test_reap_keeps_the_cordon_of_a_drill_with_the_same_name_in_another_namespace(own_api, admin):
     cluster_lock.acquire(admin, "demo", ClusterLock("drain-1", NAME, cluster_lock.now()))
     cordon.cordon(admin, "node-1", cordon.Cordon("drain-1", "team-b", cluster_lock.now()))
-    assert run_reap(api, ALL_ROLES).reaped == 1
+    assert run_reap(own_api, ALL_ROLES).reaped == 1
     assert is_cordoned(admin) and not is_locked(admin, "demo")
 
 
-def test_drain_without_node_permissions_is_refused_with_the_way_to_grant_them(api, admin):
+def test_drain_without_node_permissions_is_refused_with_the_way_to_grant_them(own_api, admin):
     with pytest.raises(Refused, match=r"nothing was changed.*patch nodes.*-n tiphys --only-node-permissions"):
-        inspect_as_drill(api, admin, KIT_ROLES)
+        inspect_as_drill(own_api, admin, KIT_ROLES)
 
 
-def test_drain_is_refused_if_a_drill_with_the_same_name_in_another_namespace_has_the_node(api, admin):
+def test_drain_is_refused_if_a_drill_with_the_same_name_in_another_namespace_has_the_node(own_api, admin):
     note = cordon.cordon(admin, "node-1", cordon.Cordon("run-1", "team-b", cluster_lock.now()))
-    inventory = inspect_as_drill(api, admin, ALL_ROLES)
+    inventory = inspect_as_drill(own_api, admin, ALL_ROLES)
 
     def reasons(found):
         return " ".join(DrainNode(found, DrainOptions("run-1")).group_preconditions(topology()))
@@ -149,13 +143,13 @@ def test_drain_is_refused_if_a_drill_with_the_same_name_in_another_namespace_has
     assert "cordoned" not in reasons(replace(inventory, note=replace(note, namespace="tiphys")))
 
 
-def test_other_runbooks_continue_if_their_cluster_wide_reads_are_forbidden(api, admin):
+def test_other_runbooks_continue_if_their_cluster_wide_reads_are_forbidden(own_api, admin):
     cluster = admin.cluster("demo")
-    with acting_as(api, "tiphys-runbooks", KIT_ROLES) as runbooks, closing(connect("tiphys")) as kube:
+    with acting_as(own_api, "tiphys-runbooks", KIT_ROLES) as runbooks, closing(connect("tiphys")) as kube:
         assert node_problem(kube, "node-1") == ""
         findings = judge_cordons(read_placement(kube, cluster, [], []))
     assert [finding.severity for finding in findings] == [UNKNOWN] and health(findings) == "ok"
-    with acting_as(api, "tiphys-upgrades", KIT_ROLES) as upgrades, closing(connect("tiphys")) as kube:
+    with acting_as(own_api, "tiphys-upgrades", KIT_ROLES) as upgrades, closing(connect("tiphys")) as kube:
         assert read_operator(kube, cluster, []) is None
     assert (len(runbooks.denied), len(upgrades.denied)) == (2, 1)
 
@@ -169,23 +163,23 @@ def run_schedule(api):
         return reconcile(kube, datetime.now(UTC))
 
 
-def test_binlog_schedule_is_idle_until_reap_sees_a_cluster_opt_in(api, admin):
+def test_binlog_schedule_is_idle_until_reap_sees_a_cluster_opt_in(own_api, admin):
     admin.create("cronworkflows", schedule_binlogs.build().to_dict())
-    assert run_schedule(api).clusters == 0
-    run_reap(api, KIT_ROLES)
+    assert run_schedule(own_api).clusters == 0
+    run_reap(own_api, KIT_ROLES)
     assert is_idle(admin)
     admin.label("innodbclusters", "demo", {BINLOGS_LABEL: "on"})
-    run_reap(api, KIT_ROLES)
+    run_reap(own_api, KIT_ROLES)
     assert not is_idle(admin)
 
 
-def test_binlog_schedule_ends_its_idle_state_even_if_s3_is_not_configured(api, admin, monkeypatch):
+def test_binlog_schedule_ends_its_idle_state_even_if_s3_is_not_configured(own_api, admin, monkeypatch):
     monkeypatch.delenv("S3_BUCKET", raising=False)
     admin.create("cronworkflows", schedule_binlogs.build().to_dict())
     admin.create("workflowtemplates", archive_binlogs.build().to_dict())
-    run_schedule(api)
+    run_schedule(own_api)
     admin.label("innodbclusters", "demo", {BINLOGS_LABEL: "on"})
     with pytest.raises(ScheduleProblem, match="S3") as error:
-        run_schedule(api)
+        run_schedule(own_api)
     assert error.value.outputs.clusters == 1
     assert not is_idle(admin)

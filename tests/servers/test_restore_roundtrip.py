@@ -71,13 +71,6 @@ TABLES = [f"{quoted(ODD)}.{name}" for name in ("types", quoted(ODD), "parts", "m
 OTHERS = [f"VIEW {quoted(ODD)}.a", "VIEW second.a", f"FUNCTION {quoted(ODD)}.plus", f"TRIGGER {quoted(ODD)}.loud"]
 
 
-@pytest.fixture(scope="module")
-def bucket(moto_client: Any) -> Bucket:
-    # All moto servers in one process share their buckets, so the name must be unique.
-    moto_client.create_bucket(Bucket="roundtrip")
-    return Bucket(moto_client, "roundtrip")
-
-
 def read_state(connection: Any) -> dict[str, Any]:
     """Return the checksums, definitions and grants that a restore must preserve, with fully qualified names."""
     query(connection, "USE mysql")
@@ -91,7 +84,7 @@ def read_state(connection: Any) -> dict[str, Any]:
     return found
 
 
-def test_backup_and_restore_preserve_rows_definitions_and_grants(server: Server, bucket: Bucket) -> None:
+def test_backup_and_restore_preserve_rows_definitions_and_grants(server: Server, moto_bucket: Bucket) -> None:
     with session(MEMBER, 3306, ROOT) as connection:
         for statement in STATEMENTS:
             query(connection, statement)
@@ -99,7 +92,7 @@ def test_backup_and_restore_preserve_rows_definitions_and_grants(server: Server,
         assert all(isinstance(before[table], int) and before[table] for table in TABLES)
         topology = majority_topology("demo", 1, *read_views({"demo-0": MEMBER}, ROOT))
         manifest, _ = back_up(
-            topology, ROOT, bucket, "tiphys", Selection((), (), ("root",)), parallel=2, bytes_per_chunk=20_000
+            topology, ROOT, moto_bucket, "tiphys", Selection((), (), ("root",)), parallel=2, bytes_per_chunk=20_000
         )
         assert len(manifest.files) > 15
         for schema in (quoted(ODD), "second"):
@@ -110,13 +103,13 @@ def test_backup_and_restore_preserve_rows_definitions_and_grants(server: Server,
             name for name, file in manifest.files.items() if name.startswith("odd") and (file.rows or 0) > 50
         )
         key = f"backups/{manifest.name}/{damaged}"
-        intact = bucket.get(key)
-        bucket.put(key, intact[:50] + bytes([intact[50] ^ 1]) + intact[51:])
-        source = find_backup(bucket, "latest", "demo", "tiphys")
+        intact = moto_bucket.get(key)
+        moto_bucket.put(key, intact[:50] + bytes([intact[50] ^ 1]) + intact[51:])
+        source = find_backup(moto_bucket, "latest", "demo", "tiphys")
         with pytest.raises(DamagedChunk):
             restore_from(source, Target(MEMBER, ROOT), name=manifest.name, only=[])
         assert query(connection, "SELECT phase FROM tiphys.restores") == [("rows",)]
-        bucket.put(key, intact)
+        moto_bucket.put(key, intact)
         done = restore_from(source, Target(MEMBER, ROOT), name=manifest.name, only=[], parallel=3)
         assert (done.rows, done.gtid) == (manifest.rows, manifest.gtid_executed)
         after = read_state(connection)

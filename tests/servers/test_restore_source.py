@@ -18,18 +18,11 @@ from steps.s3.download import ObjectStream
 VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 
 
-@pytest.fixture(scope="module")
-def bucket(moto_client: Any) -> Bucket:
-    # All moto servers in one process share their buckets, so the name must be unique.
-    moto_client.create_bucket(Bucket="sources")
-    return Bucket(moto_client, "sources")
-
-
-def test_dump_in_s3_has_the_same_content_as_the_folder(bucket: Bucket) -> None:
+def test_dump_in_s3_has_the_same_content_as_the_folder(moto_bucket: Bucket) -> None:
     for file in VECTOR.iterdir():
-        bucket.put(f"backups/vector/{file.name}", file.read_bytes())
-    bucket.put("backups/vector/deeper/x.json", b"{}")
-    found = S3Source(bucket, "backups/vector/")
+        moto_bucket.put(f"backups/vector/{file.name}", file.read_bytes())
+    moto_bucket.put("backups/vector/deeper/x.json", b"{}")
+    found = S3Source(moto_bucket, "backups/vector/")
     assert found.files() == {file.name: file.stat().st_size for file in VECTOR.iterdir()}
     for file in VECTOR.iterdir():
         assert read_all(found, file.name) == file.read_bytes()
@@ -68,13 +61,13 @@ class Breaking:
 
 @pytest.mark.parametrize(("kind", "tagged"), [("cut", True), ("short", True), ("cut", False)])
 def test_interrupted_download_resumes_at_its_offset(
-    bucket: Bucket, kind: str, tagged: bool, monkeypatch: pytest.MonkeyPatch
+    moto_bucket: Bucket, kind: str, tagged: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(retry, "BACKOFF_SECONDS", (0, 0))
     content = bytes(range(256)) * 40
-    bucket.put("x", content)
-    client = Breaking(bucket.client, kind, tagged)
-    stream, seen = ObjectStream(Bucket(client, "sources"), "x"), b""
+    moto_bucket.put("x", content)
+    client = Breaking(moto_bucket.client, kind, tagged)
+    stream, seen = ObjectStream(Bucket(client, moto_bucket.name), "x"), b""
     while part := stream.read(4096):
         seen += part
     assert seen == content
@@ -83,28 +76,30 @@ def test_interrupted_download_resumes_at_its_offset(
 
 @pytest.mark.parametrize("tagged", [True, False])
 def test_download_fails_if_object_changes_before_it_resumes(
-    bucket: Bucket, tagged: bool, monkeypatch: pytest.MonkeyPatch
+    moto_bucket: Bucket, tagged: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(retry, "BACKOFF_SECONDS", (0,))
-    bucket.put("x", b"a" * 9000)
-    stream = ObjectStream(Bucket(Breaking(bucket.client, "cut", tagged), "sources"), "x")
+    moto_bucket.put("x", b"a" * 9000)
+    stream = ObjectStream(Bucket(Breaking(moto_bucket.client, "cut", tagged), moto_bucket.name), "x")
     for _ in range(3):
         stream.read(1000)
     # Without an ETag, a change is detected by the modification time, which has a resolution of one second.
     time.sleep(0 if tagged else 1.1)
-    bucket.put("x", b"b" * 9000)
+    moto_bucket.put("x", b"b" * 9000)
     with pytest.raises(StepError, match="412|Precondition"):
         stream.read(1000)
 
 
-def test_missing_file_backup_and_bucket_give_distinct_errors(bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_file_backup_and_bucket_give_distinct_errors(
+    moto_bucket: Bucket, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(retry, "BACKOFF_SECONDS", (0,))
     with pytest.raises(StepError, match="nothing") as caught:
-        read_all(S3Source(bucket, "backups/nothing/"), "@.json")
+        read_all(S3Source(moto_bucket, "backups/nothing/"), "@.json")
     assert not isinstance(caught.value, Temporary)
     with pytest.raises(StepError, match="contains no backup"):
-        read_plan(S3Source(bucket, "backups/nothing/"))
+        read_plan(S3Source(moto_bucket, "backups/nothing/"))
     with pytest.raises(StepError, match="NoSuchBucket|bucket"):
-        read_plan(S3Source(Bucket(bucket.client, "elsewhere"), "backups/vector/"))
-    bucket.put("empty", b"")
-    assert ObjectStream(bucket, "empty").read(10) == b""
+        read_plan(S3Source(Bucket(moto_bucket.client, "elsewhere"), "backups/vector/"))
+    moto_bucket.put("empty", b"")
+    assert ObjectStream(moto_bucket, "empty").read(10) == b""
