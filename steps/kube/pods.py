@@ -69,7 +69,7 @@ def why_not_ready(pod: Object) -> str:
         if "running" in (container.get("state") or {}) and not container.get("ready"):
             return f"container {container['name']} is running but not ready yet"
     unmet = [c["type"] for c in status.get("conditions") or [] if c.get("status") != "True"]
-    return f"is {status.get('phase', 'Pending')}" + (f", not yet {', '.join(unmet)}" if unmet else "")
+    return f"is {status.get('phase', 'Pending')}" + (f" (unmet conditions: {', '.join(unmet)})" if unmet else "")
 
 
 def backoff_reason(pod: Object) -> str:

@@ -350,7 +350,7 @@ def test_unready_pod_blocks_only_the_switch_to_multi_primary(kube: Kube) -> None
 
     ready("False")
     try:
-        with pytest.raises(Refused, match="pods: demo-2 is Running, not yet Ready") as refused:
+        with pytest.raises(Refused, match=r"pods: demo-2 is Running \(unmet conditions: Ready") as refused:
             change("multi-primary")
         assert "accept=" not in str(refused.value) and mode_record(kube) is None and primaries(kube) == "demo-0"
         ready("True")

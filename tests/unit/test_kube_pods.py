@@ -70,7 +70,7 @@ def test_unmet_readiness_gate_is_reported() -> None:
     running = {"name": "mysql", "state": {"running": {}}, "ready": True}
     conditions = [condition("Ready", "False"), condition("mysql.oracle.com/ready", "False")]
     blocked = pod(phase="Running", containerStatuses=[running], conditions=conditions)
-    assert why_not_ready(blocked) == "is Running, not yet Ready, mysql.oracle.com/ready"
+    assert why_not_ready(blocked) == "is Running (unmet conditions: Ready, mysql.oracle.com/ready)"
 
 
 def test_backoff_is_reported_with_the_last_exit() -> None:
