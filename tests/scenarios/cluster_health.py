@@ -9,6 +9,7 @@ from typing import Any
 
 from platform_run import Platform
 
+from steps.kube.pods import is_ready, name_of, why_not_ready
 from steps.mysql.connection import root_credentials
 from steps.mysql.topology import Topology, read_topology
 from steps.mysql.waiting import read_cluster
@@ -26,10 +27,13 @@ def topology(platform: Platform, cluster: str) -> Topology:
 def pending_work(platform: Platform, cluster: str) -> str:
     """Return the reason why a server cannot be stopped safely yet, or "" if it can.
 
-    Stopping a server is safe once all members are ONLINE and the operator has finished configuring them.
+    Stopping a server is safe once all members are ONLINE and Ready, and the operator has finished configuring them.
     """
     snapshot = read_cluster(platform.kube, cluster, root_credentials(platform.kube, platform.kube.cluster(cluster)))
-    return "; ".join(snapshot.pending.reasons()) if snapshot.topology.is_whole else snapshot.topology.summary()
+    if not snapshot.topology.is_whole:
+        return snapshot.topology.summary()
+    not_ready = [f"pod {name_of(pod)} {why_not_ready(pod)}" for pod in snapshot.servers if not is_ready(pod)]
+    return "; ".join([*snapshot.pending.reasons(), *not_ready])
 
 
 def wait_until_healthy(platform: Platform, cluster: str, seconds: float = HEALTHY_SECONDS) -> Topology:

@@ -32,7 +32,13 @@ def dump_files(platform):
 def assert_nothing_left(platform, run):
     kube, name = platform.kube, scratch_name(CLUSTER, run)
     for resource in ("innodbclusters", "secrets", "persistentvolumeclaims", "pods"):
-        assert not [item for item in kube.all(resource) if name in item["metadata"]["name"]], resource
+
+        def remaining(resource=resource):
+            return [item["metadata"] for item in kube.all(resource) if name in item["metadata"]["name"]]
+
+        # A deleted volume claim is still listed until Kubernetes removes its protection finalizer.
+        assert all("deletionTimestamp" in metadata for metadata in remaining()), resource
+        wait_for(lambda: not remaining(), f"the deletion of {resource}")
     assert not journal.find(kube, run) and not cluster_lock.read(kube.cluster(CLUSTER)) and not dump_files(platform)
     with connect(platform, CLUSTER) as connection:
         assert not query(connection, r"SHOW SCHEMAS LIKE 'tiphys\_%'")
