@@ -20,9 +20,11 @@ patches:
       kind: Any
       metadata:
         name: any
-  - target:
-      kind: ClusterRoleBinding
-    patch: |
-      - op: replace
-        path: /subjects/0/namespace
-        value: NAMESPACE
+replacements:
+  - source:
+      kind: ConfigMap
+      name: tiphys-namespace-source
+      fieldPath: data.placeholder
+    targets:
+      - select: {kind: ClusterRoleBinding}
+        fieldPaths: [subjects.*.namespace]

@@ -7,3 +7,5 @@ metadata:
     config.kubernetes.io/local-config: "true"
   labels:
     tiphys.dev/part: nodes
+data:
+  placeholder: NAMESPACE

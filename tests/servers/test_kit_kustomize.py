@@ -65,7 +65,6 @@ def test_node_permissions_are_named_after_the_namespace_and_bind_only_its_accoun
 
 
 @needs_kubectl
-@pytest.mark.soak
 def test_node_permissions_without_the_transformer_bind_no_account(tmp_path):
     objects = build(tmp_path, "team-a", resources=["node-permissions"])
     assert {subject["namespace"] for item in objects for subject in item.get("subjects", [])} == {"NAMESPACE"}
