@@ -5,17 +5,19 @@ The result is compared with an oracle: a server that ran the same SQL without th
 """
 
 import os
+import re
 from collections import Counter
 from contextlib import suppress
 from random import Random, randrange
 
 import mysql.connector
 import pytest
-from binlog_help import Archived
+from binlog_help import Archived, sql
+from mysql.connector.errorcode import ER_NO_REFERENCED_ROW_2
 from mysql_group import ROOT, as_new
 from random_histories import EXCLUDES, RandomHistory
 from recovery_help import empty, recover_into
-from server_state import GRANT_TABLES, differences, read_state
+from server_state import GRANT_TABLES, differences, quote, read_state
 
 from steps.dumps.server_schema import Selection
 from steps.mysql.connection import query, session
@@ -39,13 +41,8 @@ def check_history(seed, source, copy, bucket):
         history.extend(60)
     skippable = [entry for entry in history.committed[in_backup:] if entry.skippable]
     skipped = random.sample(skippable, min(len(skippable), random.choice([0, 1, 1, 2, 3])))
-
-    empty(copy)
-    with session(copy.address, 3306, ROOT, read_timeout=200) as connection:
-        for statement in (sql for entry in history.committed if entry not in skipped for sql in entry.statements):
-            with suppress(mysql.connector.Error):  # A statement can fail if it depends on one that was skipped.
-                query(connection, statement)
-    oracle = read_state(copy.address, ROOT.user, ROOT.password)
+    kept = [statement for entry in history.committed if entry not in skipped for statement in entry.statements]
+    oracle = run_directly(copy, kept)
 
     empty(copy)
     script = "\n".join(
@@ -61,13 +58,53 @@ def check_history(seed, source, copy, bucket):
         wanted = Selection(exclude=exclude)
         assert [key for key in recovered if key[0] == "tables" and not wanted.table(*key[1:])] == []
         exempt = named | (parents_of_excluded(oracle, wanted) if skipped else set())
-        assert differences(comparable(oracle, wanted, exempt), comparable(recovered, wanted, exempt)) == []
+        actual = comparable(recovered, wanted, exempt)
+        if comparable(oracle, wanted, exempt) != actual and (keys := intact_keys_to(copy, recovered, named)):
+            oracle = run_directly(copy, kept, unchecked=keys)
+        assert differences(comparable(oracle, wanted, exempt), actual) == []
         assert (done.verdict == "complete") == (not named)
         assert done.verdict == "complete" or skipped or exclude
     except Exception as error:
         error.add_note(f"seed {seed}, exclude {exclude}\n{script}")
         raise
     return " and ".join(filter(None, [skipped and "skips", exclude and "excludes"])) or "plain", done.verdict
+
+
+def run_directly(server, statements, unchecked=()):
+    """Run statements on an emptied server, and return its state.
+
+    The foreign keys named in `unchecked` accept child rows that have no parent row.
+    """
+    empty(server)
+    with session(server.address, 3306, ROOT, read_timeout=200) as connection:
+        for statement in statements:
+            try:
+                query(connection, statement)
+            except mysql.connector.Error as error:  # A statement can fail if it depends on one that was skipped.
+                if error.errno == ER_NO_REFERENCED_ROW_2 and set(re.findall(r"\w+", error.msg)) & set(unchecked):
+                    query(connection, "SET foreign_key_checks = OFF")
+                    with suppress(mysql.connector.Error):
+                        query(connection, statement)
+                    query(connection, "SET foreign_key_checks = ON")
+    return read_state(server.address, ROOT.user, ROOT.password)
+
+
+def intact_keys_to(server, state, parents):
+    """Return the names of the foreign keys that reference one of `parents` and have no orphaned rows on a server.
+
+    A reported table can have rows in the recovered server that it lacks in the oracle. The oracle then rejects children
+    of these rows, although the recovery is right to apply them.
+    """
+    intact = set()
+    for (kind, *name), key in state.items():
+        parent = key.get("referenced_table_schema"), name[-1]
+        if kind == "key_column_usage" and parent in parents and ("rows", *parent) in state:
+            schema, table, constraint, column, _ = name
+            values = f"SELECT {quote(key['referenced_column_name'])} FROM {quote(*parent)}"
+            orphan = f"{quote(column)} IS NOT NULL AND {quote(column)} NOT IN ({values})"
+            if not sql(server, f"SELECT 1 FROM {quote(schema, table)} WHERE {orphan}"):
+                intact.add(constraint)
+    return intact
 
 
 def parents_of_excluded(oracle, wanted):
@@ -108,6 +145,43 @@ The checksum depends on the row format. The other attributes change if a referen
 @pytest.mark.parametrize("seed", range(4))
 def test_random_history_matches_oracle_except_reported_tables(seed, server, copy, archive_bucket):
     check_history(seed, server, copy, archive_bucket)
+
+
+@pytest.mark.soak
+def test_child_of_a_row_that_only_the_oracle_lacks_is_recovered_as_at_the_source(source, server, copy):
+    before = [
+        "CREATE TABLE app.users (id INT PRIMARY KEY)",
+        "CREATE TABLE app.orders (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES app.users (id))",
+        "CREATE TABLE app.log (id INT PRIMARY KEY, parent INT,"
+        " CONSTRAINT fk_log FOREIGN KEY (parent) REFERENCES app.orders (id))",
+        "INSERT INTO app.users VALUES (7)",
+    ]
+    # In the oracle, the whole RENAME fails, so the DELETE removes the original user and both inserts fail.
+    after = [
+        "INSERT INTO app.swap VALUES (7)",
+        "RENAME TABLE app.users TO app.old, app.swap TO app.users",
+        "DELETE FROM app.users WHERE id = 7",
+        "INSERT INTO app.orders VALUES (15, 7)",
+        "INSERT INTO app.log VALUES (1, 15)",
+    ]
+    source.commit(*before)
+    source.back_up(exclude=("app.users",))
+    skip = source.commit("CREATE TABLE app.swap LIKE app.users")
+    source.commit(*after)
+
+    done = recover_into(copy, source, skip=skip, accept_missing=True)
+
+    assert "app.orders" in done.missing_objects
+    assert "app.log" not in done.missing_objects
+    assert sql(copy, "TABLE app.log") == sql(server, "TABLE app.log") == [(1, 15)]
+    recovered, reported = read_state(copy.address, ROOT.user, ROOT.password), {("app", "orders")}
+    assert intact_keys_to(copy, recovered, reported) == {"fk_log"}
+    assert intact_keys_to(copy, recovered, set()) == set()
+    sql(copy, "SET foreign_key_checks = OFF", "DELETE FROM app.orders")
+    assert intact_keys_to(copy, recovered, reported) == set()
+    kept = ["CREATE SCHEMA app", *before, *after]
+    assert run_directly(copy, kept)["rows", "app", "log"]["count"] == 0
+    assert run_directly(copy, kept, unchecked={"fk_log"})["rows", "app", "log"] == recovered["rows", "app", "log"]
 
 
 @pytest.mark.soak
