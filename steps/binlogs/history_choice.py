@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from steps.binlogs.archive import Archive, Extent
 from steps.binlogs.documents import iso
-from steps.binlogs.spans import belongs_to, recoverable_spans
+from steps.binlogs.spans import Span, belongs_to, gtids_of, span_of
 from steps.dumps.catalog import Backup
 from steps.errors import Refused
 from steps.mysql.gtid import GtidSet
@@ -78,8 +78,10 @@ def check_is_current(
             "no newer one, and restore with backup=latest"
         )
     ]
-    if spans := recoverable_spans(backups, extent):
-        options.append(f"To get the older history, without anything written since, set until={iso(spans[-1].end)}")
+    if until := _last_target(extent, archives, backups):
+        options.append(f"To get the older history, without anything written since, set until={iso(until)}")
+    elif backup := next((backup for backup in backups if belongs_to(backup, history)), None):
+        options.append(f"To get the older history as of its backup, set backup={backup.name} and omit `until`")
     raise Refused.because(
         [
             (
@@ -114,6 +116,47 @@ def check_unambiguous(archives: Sequence[Archive], backups: Sequence[Backup], na
             )
         ]
     )
+
+
+def is_known_to_precede(backup: Backup, until: datetime, reached: GtidSet) -> bool:
+    """Return whether the archive proves that a dump contains nothing that was committed after `until`.
+
+    A dump records its start time in whole seconds, so that time cannot show this for a target in the same second.
+    A transaction that was committed by `until` and is not in the dump does show it.
+
+    Args:
+        reached: The transactions that were committed by `until`.
+    """
+    return not backup.physical and backup.begin <= until and not gtids_of(backup).contains(reached)
+
+
+def target_span(backup: Backup, extent: Extent) -> Span | None:
+    """Return a period in which every time is a valid recovery target for a backup, or None if there is none.
+
+    Use this instead of `span_of` for advice. If the archive ends before the period of a backup begins, `span_of`
+    returns a single time that the archive does not cover.
+    """
+    if (span := span_of(backup, extent)) is None:
+        return None
+    end = span.gap.after if span.gap else extent.complete_until
+    if span.begin <= end:
+        return span
+    return Span(end, end) if not span.gap and is_known_to_precede(backup, end, extent.last.known) else None
+
+
+def _last_target(extent: Extent, archives: Sequence[Archive], backups: Sequence[Backup]) -> datetime | None:
+    """Return the latest valid recovery target in a binlog history, or None if there is none."""
+    history = extent.archive.history
+    # `choose_history` selects a newer history from its creation time on, even if this archive extends past that time.
+    limits = [
+        archive.history.created - timedelta.resolution
+        for archive in archives
+        if archive.history.created > history.created
+    ]
+    if history.ended_by:
+        limits.append(history.ended_by.after)
+    spans = filter(None, (target_span(backup, extent) for backup in backups))
+    return max((end for span in spans if (end := min([span.end, *limits])) >= span.begin), default=None)
 
 
 def _archived(extent: Extent) -> GtidSet:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from steps.binlogs.archive import Archive, Extent, archives_of
 from steps.binlogs.documents import Piece, iso
-from steps.binlogs.history_choice import check_is_current, choose_history
+from steps.binlogs.history_choice import check_is_current, choose_history, is_known_to_precede, target_span
 from steps.binlogs.piece_file import open_piece
 from steps.binlogs.spans import belongs_to, gtids_of, is_confirmed, span_of
 from steps.binlogs.sql.tokens import Name
@@ -268,7 +268,7 @@ def _choose_backups(
         for backup in backups
         if (span := span_of(backup, extent))
         and allowed.contains(_most_gtids(backup))
-        and (target.until is None or span.begin <= target.until)
+        and (target.until is None or span.begin <= target.until or is_known_to_precede(backup, target.until, reached))
     ]
     if not usable:
         point = "the transactions in skip-gtid" if target.skip else "that time"
@@ -286,7 +286,7 @@ def _choose_backups(
 
 def _recovery_advice(extent: Extent, backups: Sequence[Backup]) -> str:
     """Return advice that lists the recoverable periods."""
-    oldest_by_end = {span.end: span for backup in backups if (span := span_of(backup, extent))}
+    oldest_by_end = {span.end: span for backup in backups if (span := target_span(backup, extent))}
     spans = ", or from ".join(map(str, reversed(oldest_by_end.values())))
     return f"Choose a time from {spans}" if spans else "Omit `until` to restore only a backup"
 
