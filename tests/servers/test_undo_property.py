@@ -10,8 +10,9 @@ from dataclasses import replace
 import mysql.connector
 import pytest
 from hypothesis import HealthCheck, Phase, given, seed, settings
+from hypothesis import strategies as st
 from mysql_group import ROOT
-from random_tables import numbered, quoted, table
+from random_tables import Column, Kind, Table, numbered, quoted, table
 from undo_help import run_undo
 
 from steps.binlogs.sql.tokens import Name
@@ -64,7 +65,10 @@ class Subject:
         )
 
     def read(self, connection):
-        return {row[0]: row for row in query(connection, self.table.select.replace("SELECT", "SELECT rid, note,", 1))}
+        # Also read DECIMAL columns directly, because HEX() rounds their values to 64-bit integers.
+        decimals = [quoted(column.name) for column in self.written if column.kind.sql.startswith("DECIMAL")]
+        select = self.table.select.replace("SELECT", f"SELECT {', '.join(['rid', 'note', *decimals])},", 1)
+        return {row[0]: row for row in query(connection, select)}
 
 
 def attempt(connection, statement):
@@ -126,15 +130,38 @@ def test_rows_without_conflicts_equal_a_server_without_the_mistake(source, copy,
             left |= changed & rids
             name = str(Name("app", subject.table.name))
             listed = sum(each.conflicts for each in result.tables if each.name == name)
-            assert left <= changed and all(final.get(rid) == kept.get(rid) for rid in left), subject.table.create
-            assert bool(listed) == bool(changed & rids) == any(table == name for table, _ in result.listed)
+            reasons = {key: reason for (table, key), reason in result.listed.items() if table == name}
+            context = f"{subject.table.create}\nconflicts: {reasons}"
+            assert left <= changed and all(final.get(rid) == kept.get(rid) for rid in left), context
+            assert bool(listed) == bool(changed & rids) == bool(reasons), context
             # One conflict can block the undo of two rows: the conflicting row, and a row that needs its key back.
             if subject.has_own_key:
-                assert listed <= len(left) <= 2 * listed, subject.table.create
+                assert listed <= len(left) <= 2 * listed, context
             else:
-                assert {key for table, key in result.listed if table == name} == {f"rid={rid}" for rid in left}
-                assert left == changed & rids
-            assert query(live, f"CHECK TABLE {subject.name}")[-1][3] == "OK"
+                assert set(reasons) == {f"rid={rid}" for rid in left}, context
+                assert left == changed & rids, context
+            assert query(live, f"CHECK TABLE {subject.name}")[-1][3] == "OK", context
+
+
+@pytest.mark.parametrize(
+    "right, wrong",
+    [("-0.000000000000000000000031442023", "-0.000000000000000004624164163692"), ("1" + "0" * 30, "2" + "0" * 30)],
+    ids=["fraction", "above-64-bits"],
+)
+def test_change_between_decimals_that_round_to_the_same_bigint_is_undone_or_a_conflict(source, right, wrong):
+    subject = Subject(Table("t", [Column("d", Kind("DECIMAL(65,30)", st.nothing()), "NOT NULL", False)], [], ""))
+    source.commit("USE app", subject.table.create, subject.insert(1, [right]), subject.insert(2, [right]))
+    with session(source.primary.address, 3306, ROOT) as live:
+        query(live, "USE app")
+        before = subject.read(live)
+        gtids = source.commit(f"UPDATE app.t SET d = {wrong}")
+        assert subject.read(live)[2] != before[2]
+        source.commit("DELETE FROM app.t WHERE rid = 2")
+
+        result = run_undo(source, gtids, skip_conflicts=True)
+
+        assert (result.verdict, list(result.listed)) == ("incomplete", [("app.t", "rid=2")])
+        assert subject.read(live) == {1: before[1]}
 
 
 ORPHANS = (
