@@ -298,7 +298,7 @@ def make_tables(tables: int) -> None:
 
 
 def compare_tables(bucket: Bucket, tables: int, rounds: int, parallel: int, memory: int) -> dict[str, Any]:
-    """Measure the CPU time of mysqldump and our backup in turn, including the CPU time that the servers use."""
+    """Run mysqldump and a Tiphys backup alternately, and measure the CPU time of each, including the servers'."""
     cpu_seconds: dict[str, list[float]] = {"mysqldump": [], "ours": []}
     peaks = []
     for number in range(rounds):

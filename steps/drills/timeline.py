@@ -27,8 +27,9 @@ class Moment:
     """An event in the timeline of a failover.
 
     Attributes:
-        key: One of injected, landed, no-quorum (outages only), unreachable, left, elected, routed, first-write,
-            released (faults with a duration only), router-back (Router faults only) and whole.
+        key: The event's name in the report: `injected` for the start of the fault, or a key of `PHASE_TITLES`, which
+            describes each later event. `no-quorum` occurs only in outages, `released` only for faults with a duration,
+            and `router-back` only for Router faults.
         title: Label shown in the report.
         at: Seconds since the measurement started. None if the event was not observed.
         note: Details shown below the label.

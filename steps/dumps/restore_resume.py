@@ -1,4 +1,4 @@
-"""Decides whether a restore resumes an earlier one, starts anew or is refused. This module does no I/O."""
+"""Decides whether a restore resumes an earlier one, starts over or is refused. This module does no I/O."""
 
 from __future__ import annotations
 

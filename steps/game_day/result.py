@@ -229,7 +229,7 @@ def _failures(
 
 
 def _cause(drill: Drill) -> str:
-    """Return the first reason for a drill's verdict from its report. The caller appends it to the drill's summary.
+    """Return the first reason that a drill's report gives for its verdict. The caller appends it to the summary.
 
     Return an empty string if there is no reason, or if the summary already includes it.
     """

@@ -29,7 +29,7 @@ SEND_SECONDS = 30.0
 """Time limit for sending. Destinations are served in parallel, so a slow one does not delay the others."""
 
 CLAIM = timedelta(minutes=2)
-"""Time for which a pod reserves a message that it is sending. Other pods do not send the message meanwhile."""
+"""How long a pod reserves a message that it is sending. Other pods do not send a reserved message."""
 
 MAX_FAILURES = 3
 """Number of failed sends after which a pod gives up on a destination. `reap` tries again on its next run."""

@@ -27,7 +27,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run the scenarios that need a fresh platform first."""
+    """Sort the scenarios so that those that need a fresh platform run before the others."""
     items.sort(key=lambda item: item.path.parent.name == "scenarios" and any(word in item.path.stem for word in LAST))
     # The installed demo starts its own platform. Run it before the shared platform takes up memory.
     items.sort(key=lambda item: item.path.stem != "test_installed_demo")
@@ -59,8 +59,9 @@ def changes(platform: Platform) -> Iterator[Changes]:
 
 @pytest.fixture(scope="session")
 def demo(platform: Platform, changes: Changes) -> str:
-    """Deploy a cluster of an older version with three servers and two Routers, and return its name.
+    """Deploy a cluster with three servers and two Routers, and return its name.
 
+    Its version is older than the installed MySQL, so that a test can upgrade it.
     A test that scales the cluster must scale it back.
     """
     platform.succeeds("deploy-cluster", cluster="demo", version=older_version(), mycnf=UNSYNCED)

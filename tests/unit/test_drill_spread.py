@@ -26,7 +26,7 @@ class BlocksOnce:
     def evict(self, pod: str, *, uid: str) -> None:
         self.asked += 1
         if self.asked == 1:
-            raise TooManyRequests("held by a budget")
+            raise TooManyRequests("a PodDisruptionBudget blocks the eviction")
 
     def find(self, resource: str, name: str) -> Object | None:
         return None

@@ -85,7 +85,7 @@ class Shortlist:
         self.names: dict[Name, bool] = {}
 
     def add(self, summary: Summary, only: Collection[Change] | None = None) -> None:
-        """Add a transaction as a candidate for display. If `only` is given, changes that are not in it are ignored."""
+        """Consider a transaction for the list. If `only` is given, count only those changes of the transaction."""
         changes = self._wanted_changes(summary)
         if only is not None:
             changes = {change: rows for change, rows in changes.items() if change in only}

@@ -49,7 +49,7 @@ def load_or_make(settings: Settings) -> Credentials:
 
 
 def list_bucket(credentials: Credentials) -> None:
-    """Verify that the server accepts signed requests by listing the bucket, creating it if necessary.
+    """List the bucket to verify that the server accepts signed requests. Create the bucket if it is missing.
 
     Raises:
         botocore.exceptions.BotoCoreError, ClientError: The server did not respond or rejected the request.
