@@ -18,6 +18,12 @@ def schedule(platform, cluster, parameters):
     platform.kube.patch("innodbclusters", cluster, {"metadata": metadata})
 
 
+def scheduled_verifications(platform, cluster):
+    runs = platform.kube.all("workflows", "tiphys.dev/template=verify-backup,tiphys.dev/trigger=schedule")
+    target = {"name": "cluster", "value": cluster}
+    return {run["metadata"]["name"] for run in runs if target in run["spec"]["arguments"]["parameters"]}
+
+
 def comparison(platform, done, folder):
     """Return the comparison in a run's report.json, and print it."""
     saved = platform.tiphys("report", done.name, "--out", str(folder / done.name))
@@ -34,12 +40,13 @@ def test_compare_source_passes_under_writes_and_fails_after_an_unlogged_change(p
     shop.commit(f"CREATE TABLE {table} (id INT PRIMARY KEY, cents INT)")
     shop.commit(f"INSERT INTO {table} VALUES (1, 100), (2, 200)")
     platform.succeeds("load-sample-data", cluster=cluster, schema="staff", rows=20_000)
+    earlier = scheduled_verifications(platform, cluster)
     schedule(platform, cluster, "compare=source rate-limit=1")
     try:
         with shop.writing():
             platform.run_schedule("weekly-verify-backup")
-            (run,) = platform.kube.all("workflows", "tiphys.dev/template=verify-backup,tiphys.dev/trigger=schedule")
-            done = platform.ended(run["metadata"]["name"], 1200)
+            (run,) = scheduled_verifications(platform, cluster) - earlier
+            done = platform.ended(run, 1200)
         assert (done.outputs.get("verdict"), done.outputs.get("comparison")) == ("PASS", "equal"), platform.logs(done)
         found = comparison(platform, done, tmp_path)
         members = topology(platform, cluster)
