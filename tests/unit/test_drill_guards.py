@@ -81,7 +81,7 @@ def test_dry_run_lists_the_plan_and_the_checks() -> None:
     assert text.startswith("Dry run, nothing was changed. Plan for cluster demo: kill -9 of mysqld in ")
     for fragment in (
         "kill switch",
-        "is on",
+        "allows drills",
         "3/3 ONLINE",
         "leaves 2 of 3 servers and quorum requires 2",
         "2 of 2 Routers",
