@@ -14,7 +14,7 @@ CI_PYTEST := timeout --foreground --verbose --signal=TERM --kill-after=3m 40m \
 	pytest --reruns 1 --rerun-show-tracebacks --max-suite-reruns 2 --durations 10
 RERUNS := $(CURDIR)/$(VENV)/reruns
 # More workers than cores, because server tests mostly wait. tests/servers/conftest.py groups and orders the files.
-WORKERS ?= 5
+WORKERS ?= 4
 GROUPED := --dist loadgroup --no-loadscope-reorder --max-worker-restart 0
 PARALLEL = -n $(WORKERS) $(GROUPED)
 UNIT_PARALLEL := -n auto --maxprocesses 4 --dist loadfile
