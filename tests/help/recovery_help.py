@@ -1,17 +1,16 @@
 """Fixtures for tests that recover the shared MySQL server's binlog archive into a second server."""
 
-import uuid
 from contextlib import contextmanager
 
 import pytest
 from backup_server import lone_server, test_address, versity_bucket
 from binlog_help import Archived, sql
 from mysql_group import ROOT, as_new
+from server_fixtures import new_bucket
 
 from steps.dumps.source_settings import LIMITS, RESULTS
 from steps.restore.recovery import recover
 from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
 
 SECOND_ADDRESS = test_address(96, 42)
 CHANGED_SETTINGS = (*RESULTS, *LIMITS, "partial_revokes", "event_scheduler")
@@ -27,9 +26,7 @@ def archive_client(versitygw, tmp_path_factory):
 @pytest.fixture
 def archive_bucket(archive_client):
     """A new bucket for one test. In a shared bucket, each test would read the manifests of all earlier tests."""
-    name = f"archive-{uuid.uuid4().hex[:8]}"
-    archive_client.create_bucket(Bucket=name)
-    return Bucket(archive_client, name)
+    return new_bucket(archive_client)
 
 
 @pytest.fixture(scope="session")

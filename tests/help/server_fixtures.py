@@ -74,16 +74,17 @@ def moto_client():
 @pytest.fixture(scope="module")
 def moto_bucket(moto_client):
     """A bucket on moto that is empty when the module starts."""
-    return _new_bucket(moto_client)
+    return new_bucket(moto_client)
 
 
 @pytest.fixture
 def own_moto_bucket(moto_client):
     """A bucket on moto for one test."""
-    return _new_bucket(moto_client)
+    return new_bucket(moto_client)
 
 
-def _new_bucket(client):
+def new_bucket(client):
+    """Create an empty bucket on the server of a boto3 client."""
     # All moto servers in one process share their buckets, so the name must be unique.
     name = f"test-{uuid4().hex}"
     client.create_bucket(Bucket=name)
