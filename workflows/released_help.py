@@ -39,4 +39,20 @@ RELEASED_HELP = {
     "tiphys_write_downtime_seconds": (
         "Longest time without an acknowledged write in the last run that told it, in seconds."
     ),
+    "tiphys_binlog_clusters": "Clusters that archive binlogs.",
+    "tiphys_binlog_forks": "Binlog archives that forked in the last hour, or have had no backup since a fork.",
+    "tiphys_check_timestamp_seconds": "Start of the last hourly check that reported its results, as a Unix timestamp.",
+    "tiphys_cluster_backup_max_age_seconds": (
+        "Age at which the newest backup is stale, in seconds. 0 if the cluster has no scheduled backups."
+    ),
+    "tiphys_cluster_backup_timestamp_seconds": (
+        "Start of the newest usable backup in the bucket, as a Unix timestamp. 0 if there is none, -1 if unknown."
+    ),
+    "tiphys_cluster_checked": "1 if the last check examined the cluster, 0 if it could not.",
+    "tiphys_cluster_created_timestamp_seconds": "Creation time of the cluster, as a Unix timestamp.",
+    "tiphys_cluster_seen_timestamp_seconds": (
+        "Time at which a check last found the cluster or its declaration, as a Unix timestamp."
+    ),
+    "tiphys_run_timestamp_seconds": "End of the last run with this phase, as a Unix timestamp.",
+    "tiphys_schedule_timestamp_seconds": "End of the schedule's last run with this phase, as a Unix timestamp.",
 }

@@ -167,7 +167,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -287,7 +287,7 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "2Gi"
@@ -377,14 +377,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "512Mi"
@@ -455,7 +455,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -464,7 +464,7 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "512Mi"

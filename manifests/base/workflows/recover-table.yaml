@@ -128,7 +128,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -248,7 +248,7 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "2Gi"
@@ -335,7 +335,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -455,7 +455,7 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "2Gi"
@@ -531,7 +531,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -651,7 +651,7 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "2Gi"
@@ -699,14 +699,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "512Mi"
@@ -858,7 +858,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -867,7 +867,7 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "512Mi"

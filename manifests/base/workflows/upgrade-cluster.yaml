@@ -207,7 +207,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -310,7 +310,7 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "512Mi"
@@ -400,7 +400,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -521,7 +521,7 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "2Gi"
@@ -619,7 +619,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -722,7 +722,7 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "2Gi"
@@ -836,14 +836,14 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "512Mi"
@@ -985,7 +985,7 @@ spec:
           - name: TIPHYS_WORKFLOW
             value: '{{workflow.name}}'
           - name: TIPHYS_TEMPLATE_VERSION
-            value: "0.2.0"
+            value: "0.3.0"
           - name: TIPHYS_MYSQL_TLS_VERIFY
             valueFrom:
               configMapKeyRef:
@@ -994,7 +994,7 @@ spec:
                 optional: true
           - name: TIPHYS_WORKFLOW_STATUS
             value: '{{workflow.status}}'
-        image: ghcr.io/tiphys/step:0.2.0
+        image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
             memory: "512Mi"
