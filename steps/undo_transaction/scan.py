@@ -239,8 +239,9 @@ class Scan:
                     f"{gtid} may have cascaded through the foreign key {key}. The server did not log those changes, "
                     "because it is older than MySQL 9.6 or uses innodb_native_foreign_keys"
                 )
+        is_undo = gtid not in self._wanted
         for row in rows:
-            self._store.add(table, *row)
+            self._store.add(table, *row, is_undo)
 
     def _note_other(
         self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, batch: Batch | None

@@ -20,10 +20,12 @@ CHUNK_ROWS, CHUNK_BYTES = 5000, 4 << 20
 COLUMNS = "id, tbl, old, new, patch, cycle, IFNULL(old_key, key)"
 SIZE = "(IFNULL(LENGTH(old), 0) + IFNULL(LENGTH(new), 0))"
 
+# `touched` names the first unrelated change to the row. If a transaction to undo changed the row again after that,
+# `overwritten` has the image that it replaced, or the image that it inserted.
 _SCHEMA = """
 CREATE TABLE changes (
     id INTEGER PRIMARY KEY, tbl INT, old_key BLOB, key BLOB, old BLOB, new BLOB, patch BLOB,
-    touched TEXT, conflict TEXT, level INT DEFAULT 0, cycle INT DEFAULT 0
+    touched TEXT, overwritten BLOB, conflict TEXT, level INT DEFAULT 0, cycle INT DEFAULT 0
 );
 CREATE INDEX by_key ON changes (tbl, key);
 CREATE INDEX moved ON changes (tbl, old_key) WHERE old_key != key;
@@ -129,9 +131,18 @@ class Store:
                 self.add(table, row, None)
 
     def add(
-        self, table: Table, before: KeyedImage | None, after: KeyedImage | None, patch: bytes | None = None
+        self,
+        table: Table,
+        before: KeyedImage | None,
+        after: KeyedImage | None,
+        patch: bytes | None = None,
+        is_undo: bool = False,
     ) -> None:
-        """Record a row change, merging it with any earlier changes to the same row."""
+        """Record a row change, merging it with any earlier changes to the same row.
+
+        Args:
+            is_undo: Whether an earlier undo made the change, and not one of the transactions to undo.
+        """
         table.only_deletes = False
         key, new = after or (before[0] if before else b"", None)
         known = "SELECT id, new, patch FROM changes WHERE tbl = ?1 AND"
@@ -146,10 +157,14 @@ class Store:
             self.db.execute(sql, (table.number, old_key, key, old, new, patch))
             return
         number, expected, was_patched = found
-        self.db.execute("UPDATE changes SET key = ?, new = ?, patch = ? WHERE id = ?", (key, new, patch, number))
         if not was_patched and not table.same(expected, before[1] if before else None):
             sql = "UPDATE changes SET touched = IFNULL(touched, 'a change that was not logged') WHERE id = ?"
             self.db.execute(sql, (number,))
+        self.db.execute(
+            "UPDATE changes SET key = ?, new = ?, patch = ?,"
+            " overwritten = CASE WHEN touched IS NOT NULL THEN IFNULL(?, overwritten) END WHERE id = ?",
+            (key, new, patch, None if is_undo else before[1] if before else new, number),
+        )
 
     def touch(self, table: Table, keys: Iterable[bytes], gtid: str) -> None:
         """Record that an unrelated transaction changed these rows. Only the first such transaction is kept per row."""
@@ -170,15 +185,22 @@ class Store:
             )
 
     def finish(self) -> None:
-        """Drop the rows that have no net change, and mark rows that other transactions have changed as conflicts."""
+        """Drop the rows that have no net change, and mark rows that other transactions have changed as conflicts.
+
+        A row whose first and last images are equal is still a conflict if another transaction changed it in between,
+        because the transactions to undo have then cancelled that change. If such a row was inserted and deleted, it
+        keeps its last image, so that the report can show it.
+        """
         self.db.create_function("same", 3, lambda number, old, new: self.tables[number].same(old, new))
         for table in self.tables:
             if not table.only_deletes:
                 self._join_exchanged(table)
         self.db.executescript(
             """
-            DELETE FROM changes WHERE CASE WHEN old IS NULL OR new IS NULL THEN old IS new
+            UPDATE changes SET overwritten = NULL WHERE touched IS NULL AND overwritten IS NOT NULL;
+            DELETE FROM changes WHERE overwritten IS NULL AND CASE WHEN old IS NULL OR new IS NULL THEN old IS new
                 ELSE patch IS NULL AND same(tbl, old, new) END;
+            UPDATE changes SET new = overwritten WHERE old IS NULL AND new IS NULL;
             UPDATE changes SET conflict = 'changed again by ' || touched WHERE touched IS NOT NULL;
             """
         )
@@ -200,8 +222,9 @@ class Store:
         while number := self.value("SELECT MIN(id) FROM exchanged WHERE id > ?", number):
             if other := self.value(f"SELECT y.id {pairs} AND x.id = ?", number):
                 self.db.execute(
-                    "UPDATE changes SET (key, new, patch, touched) = (SELECT key, new, patch,"
-                    " IFNULL(changes.touched, x.touched) FROM changes x WHERE x.id = ?) WHERE id = ?",
+                    "UPDATE changes SET (key, new, patch, touched, overwritten) = (SELECT key, new, patch,"
+                    " IFNULL(changes.touched, x.touched), IFNULL(changes.overwritten, x.overwritten)"
+                    " FROM changes x WHERE x.id = ?) WHERE id = ?",
                     (number, other),
                 )
                 self.db.execute("DELETE FROM changes WHERE id = ?", (number,))

@@ -114,6 +114,50 @@ def test_later_changes_are_conflicts_that_refuse_or_are_skipped(source):
     assert sql(source.primary, "SELECT * FROM app.t ORDER BY id") == expected
 
 
+@pytest.mark.parametrize(
+    ("first", "other", "second", "key"),
+    [
+        ("UPDATE t SET u = u - 10", "UPDATE t SET u = u + 20 WHERE id = 1", "UPDATE t SET u = u - 10", "id=1"),
+        (
+            "UPDATE t SET u = u - 10; INSERT INTO t VALUES (9, 90, 'job')",
+            "DELETE FROM t WHERE id = 9; INSERT INTO t VALUES (9, 99, 'application')",
+            "DELETE FROM t WHERE id = 9",
+            "id=9",
+        ),
+        (
+            "UPDATE t SET u = u - 10; UPDATE t SET id = 9 WHERE id = 1",
+            "UPDATE t SET u = u + 20 WHERE id = 9",
+            "UPDATE t SET u = u - 10, id = 1 WHERE id = 9",
+            "id=1",
+        ),
+    ],
+    ids=["update", "insert-and-delete", "key-change"],
+)
+def test_change_between_transactions_that_cancel_out_is_a_conflict(source, first, other, second, key):
+    commit(source, *ITEMS)
+    gtids = commit(source, *first.split("; "))
+    between = commit(source, *other.split("; "))
+    gtids |= commit(source, second)
+    live = state(source)
+    refused = run_undo(source, gtids)
+    assert (refused.verdict, list(refused.listed), state(source)) == ("refused", [("app.t", key)], live)
+    assert between.contains(GtidSet.parse(refused.listed["app.t", key].removeprefix("changed again by ")))
+    for _ in range(2):
+        skipped = run_undo(source, gtids, skip_conflicts=True)
+        assert (skipped.verdict, skipped.listed) == ("incomplete", refused.listed)
+        assert sql(source.primary, "SELECT id, u FROM app.t ORDER BY id") == [(1, 1), (2, 2), (3, 3), (4, 4)]
+
+
+def test_change_after_transactions_that_cancel_out_or_after_their_undo_is_kept(source):
+    commit(source, *ITEMS)
+    gtids = commit(source, "UPDATE t SET u = u + 10", "UPDATE t SET u = u - 10 WHERE id = 1")
+    commit(source, "UPDATE t SET u = 100 WHERE id = 1")
+    assert run_undo(source, gtids).verdict == "undone"
+    commit(source, "UPDATE t SET u = 200 WHERE id = 2")
+    assert run_undo(source, gtids).verdict == "nothing-to-do"
+    assert sql(source.primary, "SELECT u FROM app.t ORDER BY id") == [(100,), (200,), (3,), (4,)]
+
+
 def test_skipped_parent_skips_its_children_and_newer_children_are_kept(source):
     commit(source, *family("ON DELETE CASCADE"))
     deleted = commit(source, "DELETE FROM c", "SET foreign_key_checks = 0", "DELETE FROM p")
