@@ -228,7 +228,9 @@ class _Session(source_server._Session):
             playback = self._find(Locator.parse(body[4:]))
             if number := int.from_bytes(body[:4], "little"):
                 donor.recipient_error = number
-                playback.cancel()
+                # Answer with an error. If the connections were closed instead, the recipient would replace its own
+                # error with a network error, and resume the clone.
+                playback.cancel(CloneError(number, "The recipient has failed"))
             else:
                 state = body[13 + int.from_bytes(body[5:9], "little") :]
                 playback.acknowledge(protocol.State.parse(bytes(3) + state).stage)

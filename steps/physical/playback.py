@@ -11,6 +11,7 @@ from contextlib import suppress
 
 from steps.physical import protocol
 from steps.physical.protocol import Kind, Link, Locator, Stage, State
+from steps.physical.renames import file_list
 from steps.physical.stored import DDL, DROPPED, FILES, DataObject, PhysicalBackup, object_name
 
 KEEPALIVE_SECONDS = 5.0
@@ -36,6 +37,7 @@ class Playback:
         self._backup, self._has_files = backup, position.has_files and position.stage == Stage.FILE_COPY
         self._changed = threading.Condition()
         self._is_cancelled = False
+        self._error: Exception | None = None
         self._helpers = self._acknowledged = 0
         self.sent = sum(self._size(item) for item in backup.recording.objects if item.stage < position.stage)
         self._enter(position.stage, position.finished_chunks())
@@ -57,9 +59,10 @@ class Playback:
             self._acknowledged = stage
             self._changed.notify_all()
 
-    def cancel(self) -> None:
-        """Make `play` raise ConnectionResetError in all threads."""
+    def cancel(self, error: Exception | None = None) -> None:
+        """Make `play` raise an error in all threads: the first one that was given, or else ConnectionResetError."""
         with self._changed:
+            self._error = self._error or error
             self._is_cancelled = True
             self._changed.notify_all()
 
@@ -72,7 +75,7 @@ class Playback:
         while stage != Stage.DONE:
             if task == 0:
                 if not (self._has_files and stage == Stage.FILE_COPY):
-                    self._send(link, stage, self._backup.frames(object_name(stage, FILES)))
+                    self._send(link, stage, file_list(self._backup, stage, FILES))
                 self._send(link, stage, self._backup.frames(object_name(stage, DROPPED)))
             # Send redo only over the first connection (task 0), which is the one that sent the redo file descriptors.
             if task == 0 or (task < MAX_SENDERS and stage != Stage.REDO_COPY):
@@ -80,7 +83,7 @@ class Playback:
             link.send(self._mark(stage, 0))
             if task == 0:
                 self._end_stage(link, stage)
-                self._send(link, stage, self._backup.frames(object_name(stage + 1, DDL)))
+                self._send(link, stage, file_list(self._backup, stage + 1, DDL))
                 with self._changed:
                     self._released = stage + 1
                     self._changed.notify_all()
@@ -117,7 +120,7 @@ class Playback:
 
     def _check_cancelled(self) -> None:
         if self._is_cancelled:
-            raise ConnectionResetError("the clone was cancelled")
+            raise self._error or ConnectionResetError("the clone was cancelled")
 
     def _mark(self, stage: int, flags: int) -> bytes:
         return self._backup.recording.stages.get(stage, State(stage))._replace(flags=flags).encode()

@@ -152,6 +152,13 @@ def descriptor(kind: int, body: bytes) -> bytes:
     return _HEADER.pack(Response.DESCRIPTOR, INNODB, 0, DESCRIPTOR_FORMAT, 12 + len(body), kind) + body
 
 
+def with_file_name(payload: Buffer, name: str) -> bytes:
+    """Return a copy of a file descriptor with another name. An encryption key that follows the name is kept."""
+    *fields, length = _FILE.unpack_from(payload, _HEADER.size)
+    encoded, key = name.encode(errors="surrogateescape") + b"\0", payload[_HEADER.size + _FILE.size + length :]
+    return descriptor(Kind.FILE, _FILE.pack(*fields, len(encoded)) + encoded + key)
+
+
 class Locator(NamedTuple):
     """Identifies a clone operation. A recipient that reconnects also reports its stage and progress in the locator."""
 

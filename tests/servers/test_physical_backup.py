@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from ipaddress import ip_network
 from types import SimpleNamespace
 
+import mysql.connector
 import pytest
 from mysql_group import ROOT
 from physical_help import (
@@ -36,7 +37,7 @@ from steps.dumps.manifest import MANIFEST, NotADump
 from steps.errors import Refused, StepError, Temporary
 from steps.health.backup_status import backup_status
 from steps.mysql.connection import query, session
-from steps.physical import monitor, protocol
+from steps.physical import monitor, protocol, renames
 from steps.physical.donor import serve
 from steps.physical.protocol import Stage
 from steps.physical.stored import DamagedObject
@@ -190,6 +191,53 @@ def test_damaged_object_stops_clone_and_unpacking_with_its_name(stored, bucket, 
             pass
     finally:
         bucket.put(key, content)
+
+
+@pytest.fixture(scope="module")
+def with_moved_tables(original, bucket):
+    """A backup during which tables moved to new schemas, and the contents of the source afterwards."""
+    sql(
+        SOURCE,
+        "CREATE SCHEMA live",
+        "USE live",
+        *(f"CREATE TABLE {t} (id CHAR PRIMARY KEY) SELECT '{t}' id" for t in "abcd"),
+    )
+    during_file_copy = [
+        *(f"CREATE SCHEMA {schema}" for schema in ("aside", "`à part`", "third")),
+        "CREATE TABLE live.e (id INT PRIMARY KEY) SELECT 5 id",
+        "RENAME TABLE live.a TO aside.a, live.b TO live.a, live.c TO `à part`.c, live.d TO aside.d",
+    ]
+    during_page_copy = [
+        "CREATE SCHEMA last",
+        "RENAME TABLE `à part`.c TO last.c, live.e TO third.e",
+        "DROP TABLE aside.d",
+    ]
+    with pytest.MonkeyPatch.context() as patch:
+        at_stage(patch, Stage.FILE_COPY, lambda: sql(SOURCE, *during_file_copy))
+        at_stage(patch, Stage.PAGE_COPY, lambda: sql(SOURCE, *during_page_copy))
+        backup = opened(bucket, take(bucket, rate_limit=40).name)
+    expected = contents(SOURCE)
+    sql(SOURCE, *(f"DROP SCHEMA {schema}" for schema in ("live", "aside", "`à part`", "third", "last")))
+    return backup, expected
+
+
+def test_tables_that_moved_to_new_schemas_during_the_backup_are_restored(with_moved_tables, tmp_path):
+    backup, expected = with_moved_tables
+    assert {"page-copy.ddl.zst", "redo-copy.ddl.zst"} <= backup.manifest.files.keys()
+    with serve(backup, DONOR) as donor:
+        data = clone_from(donor, tmp_path / "data")
+    assert not list(data.rglob("moving-*"))
+    with clone_server(tmp_path / "copy", COPY, data):
+        assert contents(COPY) == expected
+
+
+def test_recipient_keeps_its_own_error_and_does_not_resume(with_moved_tables, tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(renames, "_later_directories", lambda *_: {})
+    with serve(with_moved_tables[0], DONOR) as donor:
+        with pytest.raises((mysql.connector.Error, StepError), match="Error on rename"):
+            clone_from(donor, tmp_path / "data")
+        assert donor.recipient_error == 1025
+    assert "clone-resumed" not in capsys.readouterr().err
 
 
 def test_channels_of_the_source_are_removed_but_not_those_of_a_running_mysql_shell(original):

@@ -114,7 +114,9 @@ def change_schema(connection):
         "INSERT INTO shop.new SELECT id, k FROM shop.orders LIMIT 200",
         ("ALTER TABLE shop.new ADD INDEX (k)", "TRUNCATE shop.new", "ALTER TABLE shop.new FORCE", "DO 0")[number % 4],
         f"RENAME TABLE shop.new TO shop.t{number}",
-        f"DROP TABLE IF EXISTS shop.t{number - 3}",
+        f"CREATE SCHEMA aside{number}",
+        *([f"RENAME TABLE shop.t{number - 2} TO aside{number}.t"] if number > 4 else []),
+        f"DROP SCHEMA IF EXISTS aside{number - 3}",
     ):
         query(connection, statement)
 

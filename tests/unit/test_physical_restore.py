@@ -3,6 +3,7 @@
 import socket
 from dataclasses import replace
 from datetime import UTC, datetime
+from itertools import count
 from types import SimpleNamespace
 from unittest.mock import MagicMock, Mock
 
@@ -131,6 +132,23 @@ def wait_for_clone(donor, *pods):
     """Wait for the clone in a fake cluster that has the given pods. Time out after 10 s without progress."""
     kube = SimpleNamespace(cluster=lambda _: {"metadata": {}}, servers=lambda _: list(pods))
     return seed._wait_for_group(kube, "copy", SimpleNamespace(manifest=backup()), donor, 10)
+
+
+@pytest.mark.parametrize(("numbers", "failed_clones"), [([1025, 1025], 2), ([1317, 1025, 1025], 3)])
+def test_second_clone_with_the_same_error_ends_the_restore(fast_clock, monkeypatch, numbers, failed_clones):
+    donor, polls = idle_donor(), count(1)
+
+    def advance(kube, name, backup, donor, on_failure):
+        if donor.playbacks:
+            on_failure(f"Error on rename of file {len(donor.playbacks)} (error {numbers[len(donor.playbacks) - 1]})")
+        if (poll := next(polls)) % 3 == 1:
+            donor.playbacks[poll] = None
+        return "the clone has not finished"
+
+    monkeypatch.setattr(seed, "_advance", advance)
+    with pytest.raises(StepError, match=rf"failed twice.*rename of file {failed_clones} \(error 1025\)") as caught:
+        wait_for_clone(donor)
+    assert "port" not in str(caught.value)
 
 
 def test_only_the_current_first_pod_and_the_configured_networks_may_clone(fast_clock, monkeypatch):

@@ -13,10 +13,10 @@ import errno
 import os
 import socket
 import threading
-from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from ipaddress import ip_address
 
 from steps.binlogs.replay import executed
@@ -223,19 +223,20 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     While waiting, run the SQL that the server needs in each phase of the clone.
     """
     bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
-    errors: deque[str] = deque(maxlen=1)
+    errors: dict[int, str] = {}  # The error of each failed clone, by the number of clones that had started.
     failure: type[StepError] = NotStarted
     for _ in (attempts := poll(seconds, interval=0.5)):
         # Ignore a temporary S3 failure, because the cloning server reconnects to the donor and resumes by itself.
         if not isinstance(donor.failure, Temporary):
             donor.check()
         try:
-            state = _advance(kube, name, backup, donor, errors.append)
+            state = _advance(kube, name, backup, donor, partial(errors.__setitem__, len(donor.playbacks)))
         except Temporary as error:
             state = str(error)
         if isinstance(state, Target):
             bar.finish()
             return state
+        _check_repeated(name, backup.manifest.name, list(errors.values()))
         if change := donor.sent - bar.done:  # The byte count drops if the clone has restarted.
             attempts.deadline = now() + seconds
             bar.advance(change)
@@ -248,9 +249,19 @@ def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, sec
     else:
         problem = f"made no progress for {seconds:.0f} s"
     donor.check()
-    error_text = errors[0] if errors else donor.recipient_error
+    error_text = next(reversed(errors.values()), donor.recipient_error)
     last = f" Its last clone error was: {error_text}." if error_text else ""
     raise failure(f"{name} {problem}: {logged}.{last} {_advice(name, donor)}")
+
+
+def _check_repeated(name: str, backup: str, errors: list[str]) -> None:
+    """Raise StepError if the last two clones failed with the same error number, with which each message ends."""
+    if len(errors) > 1 and errors[-1].split()[-1] == errors[-2].split()[-1]:
+        raise StepError(
+            f"{name} failed twice to clone {backup}: {errors[-1]}. Check the log of the container mysql in pod "
+            f"{pod_name(name, 0)}. Then delete the cluster and its volume, and restore again. If the backup is the "
+            "cause, choose another one, or try `step unpack-backup`."
+        )
 
 
 def _advice(name: str, donor: Donor) -> str:
