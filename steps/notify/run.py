@@ -10,11 +10,10 @@ from functools import cached_property
 from typing import Any
 
 from steps.kube.client import Object
+from steps.kube.failures import NOTIFY as NOTIFY
+from steps.kube.failures import Failure, failures_of
 from steps.kube.workflows import FAILED, is_over, nodes_of, outputs_of, phase_of
 from steps.parameters.spelling import normalize
-
-NOTIFY = "tiphys-notify"
-"""Name of the notification template in every WorkflowTemplate."""
 
 TEST_TEMPLATE, INCIDENT_TEMPLATE = "notify-test", "incident-report"
 TRIGGER_LABEL = "tiphys.dev/trigger"
@@ -23,21 +22,11 @@ INCIDENT_TRIGGERS = ("alertmanager", "watch", "check")
 
 _CRON_LABEL = "workflows.argoproj.io/cron-workflow"
 _NAME = re.compile(r"[a-z0-9][a-z0-9.-]{0,62}")
-_EXIT = re.compile(r"(?:main: )?(\w+) \(exit code (\d+)\)(?:: (.*))?", re.DOTALL)
 
 
 def valid_name(text: str) -> str:
     """Return `text` if it is a valid Kubernetes name, or else an empty string. Use this for untrusted parameters."""
     return text if _NAME.fullmatch(text) else ""
-
-
-@dataclass(frozen=True)
-class Failure:
-    """A failed step. The exit code is None if its container did not run."""
-
-    step: str
-    code: int | None
-    reason: str
 
 
 @dataclass(frozen=True)
@@ -160,17 +149,7 @@ class Run:
     @cached_property
     def failures(self) -> list[Failure]:
         """The steps whose last attempt failed."""
-        attempts = {re.sub(r"\(\d+\)$", "", str(node["name"])): node for node in self.nodes if node["type"] == "Pod"}
-        failures = []
-        for node in attempts.values():
-            if node.get("phase") in FAILED:
-                step, text = str(node.get("templateName") or ""), str(node.get("message") or "")
-                if match := _EXIT.fullmatch(text):
-                    killed = "The step ran out of memory (OOMKilled)." if match[1] == "OOMKilled" else ""
-                    failures.append(Failure(step, int(match[2]), killed or match[3] or f"Exit code {match[2]}."))
-                else:
-                    failures.append(Failure(step, None, text))
-        return failures
+        return failures_of(self.nodes)
 
     @property
     def has_failed(self) -> bool:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from steps.kube.client import Object
+from steps.kube.failures import describe
 from steps.kube.workflows import supplied_parameters
 from steps.notify.message import ATTENTION, INFORMATION, PROBLEM, RECOVERY, Message, one_line
 from steps.notify.run import Run, valid_name
@@ -61,8 +62,8 @@ class Wording:
     def failure(self, run: Run, history: str = "") -> Message:
         """Build the message for a failed run. `history` is a text about earlier failures of the same kind."""
         shutdown, message = run.spec.get("shutdown"), str(run.status.get("message") or "")
-        reasons = [f"{item.step}: {item.reason}" if item.step != run.runbook else item.reason for item in run.failures]
-        why = " ".join(reasons) or message or "Argo gave no reason."
+        reasons = describe(run.failures, run.runbook)
+        why = reasons or message or "Argo gave no reason."
         code = run.failures[0].code if run.failures else None
         advice = _ADVICE.get(code or 0, "Read the logs of the run, remove the cause, and start the run again.")
         check = "Check the cluster"

@@ -17,6 +17,7 @@ from rich.live import Live
 from rich.text import Text
 from rich.tree import Tree
 
+from steps.kube.failures import NOTIFY
 from steps.polling import poll
 from tiphys.runs.api import Cluster, Object
 from tiphys.runs.errors import NotFound, ToolError, Unreachable
@@ -24,6 +25,7 @@ from tiphys.runs.log_lines import PROGRESS, StepMessage
 from tiphys.runs.nodes import (
     ENDED,
     Row,
+    cause_of,
     format_duration,
     in_words,
     outputs_of,
@@ -117,14 +119,19 @@ def _rows_with_messages(workflow: Object, messages: Mapping[str, str]) -> list[R
     return [dataclasses.replace(row, message=messages.get(row.id) or row.message) for row in rows(workflow)]
 
 
+def _failed_steps(steps: list[Row]) -> list[Row]:
+    """Return the failed steps, without the notification, whose failure never causes a run to fail."""
+    return [row for row in steps if row.pod and row.phase in FAILED and row.name != NOTIFY]
+
+
 def _headline(workflow: Object, steps: list[Row]) -> str:
     """Return the run's message or, if the run failed, the messages of its failed steps."""
     if phase_of(workflow) in FAILED:
-        failed = [row for row in steps if row.pod and row.phase in FAILED]
         name = workflow["metadata"]["name"]
-        if failed:
+        if failed := _failed_steps(steps):
             # Omit the step's name if it equals the run's name, as it does in a single-step run.
             return "; ".join(f"{'' if row.name == name else f'{row.name}: '}{row.message}" for row in failed)
+        return cause_of(workflow)
     return in_words(workflow, str((workflow.get("status") or {}).get("message") or ""))
 
 
@@ -196,9 +203,7 @@ class ChangeLines:
         all_steps = _rows_with_messages(workflow, step_messages.why)
         status = workflow.get("status") or {}
         at = parse_time(status.get("finishedAt")) or parse_time(status.get("startedAt"))
-        failed_steps = [
-            row.name for row in all_steps if row.pod and row.phase in FAILED and row.message and row.name != name
-        ]
+        failed_steps = [row.name for row in _failed_steps(all_steps) if row.message and row.name != name]
         headline = (
             f"{', '.join(failed_steps)} failed"
             if failed_steps and phase_of(workflow) in FAILED

@@ -9,12 +9,14 @@ from datetime import UTC, datetime
 from typing import Any
 
 from tiphys.runs.api import Object, is_internal
-from tiphys.runs.nodes import ENDED, format_duration, outputs_of, parse_time, phase_of, seconds_of, waits_for
+from tiphys.runs.nodes import ENDED, cause_of, format_duration, outputs_of, parse_time, phase_of, seconds_of, waits_for
 from tiphys.runs.rules import describe_values, rules_by_parameter
 
 ABOUT, LINE = "tiphys.dev/about", "workflows.argoproj.io/description"
 TITLE = "workflows.argoproj.io/title"
 WIDTH = 80
+NOTE_CHARACTERS = 240
+"""Maximum length of a cause in the list of runs. `tiphys wait` prints all of it."""
 _ITEM = re.compile(r"(?:[-*]|\d+\.) +")
 _VERBATIM = ("|", "    ", "#")
 
@@ -104,7 +106,7 @@ def run_rows(workflows: Sequence[Object], limit: int, now: datetime | None = Non
                 "age": format_duration((now - created).total_seconds()) if created else "",
                 "took": format_duration(seconds_of(run, now)) if phase_of(run) in ENDED else "",
                 "verdict": outputs_of(run).get("verdict", ""),
-                "note": action,
+                "note": action or textwrap.shorten(cause_of(run), NOTE_CHARACTERS, placeholder=" ..."),
             }
         )
     return rows

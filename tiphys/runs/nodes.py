@@ -7,15 +7,14 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.kube.failures import OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
+from steps.kube.workflows import FAILED, nodes_of, outputs_of, supplied_parameters, suspended_nodes
 from steps.kube.workflows import OVER as ENDED
-from steps.kube.workflows import nodes_of, outputs_of, supplied_parameters, suspended_nodes
 
 __all__ = ["ENDED", "nodes_of", "outputs_of", "supplied_parameters", "suspended_nodes"]
 
 Object = dict[str, Any]
 _CHILD_FAILED = re.compile(r"child '(.+)' failed")
-_NOT_RETRIED = ("retryStrategy.", "No more retries left")
-"""Prefixes of Argo's generic messages for a Retry node, which do not say why the last attempt failed."""
 
 
 @dataclass(frozen=True)
@@ -31,6 +30,7 @@ class Row:
         pod: Pod name of the latest attempt, or "".
         tries: Number of attempts.
         at: End time, or start time if the step is still running, or None.
+        is_external: Whether Kubernetes or Argo ended the step or never started it, so that its log lacks the cause.
     """
 
     id: str
@@ -42,6 +42,7 @@ class Row:
     pod: str
     tries: int
     at: datetime | None = None
+    is_external: bool = False
 
 
 def phase_of(workflow: Object) -> str:
@@ -53,7 +54,7 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
     """Return a run's steps in start order, with each step following its parent."""
     nodes = nodes_of(workflow)
     now = now or datetime.now(UTC)
-    attempts = {child for node in nodes.values() if node.get("type") == "Retry" for child in node.get("children") or []}
+    attempts = {child for node in nodes.values() for child in _attempts(nodes, node)}
     shown = [node for key, node in nodes.items() if node.get("type") != "StepGroup" and key not in attempts]
     # Hide the `record-metrics` nodes. The hourly check has one per cluster, and they only emit metrics.
     shown = [node for node in shown if node.get("templateName") != "record-metrics"]
@@ -83,19 +84,30 @@ def pod_name(workflow: Object, node: Object) -> str:
     return f"{name}-{node.get('templateName', '')}-{identity.rpartition('-')[2]}"
 
 
+def _attempts(nodes: dict[str, Object], node: Object) -> list[str]:
+    """Return the IDs of a Retry node's attempts. Its children also include its hooks, such as the notification."""
+    if node.get("type") != "Retry":
+        return []
+    hooks = (f"{node.get('name')}.hooks.", f"{node.get('name')}.onExit")
+    return [key for key in node.get("children") or [] if not str(nodes.get(key, {}).get("name")).startswith(hooks)]
+
+
 def _row(workflow: Object, nodes: dict[str, Object], node: Object, depth: int, now: datetime) -> Row:
     phase, last, tries = str(node.get("phase") or "Pending"), node, 1
-    if node.get("type") == "Retry":
-        tries = len(node.get("children") or [])
-        last = next((nodes[key] for key in reversed(node.get("children") or []) if key in nodes), node)
+    if attempts := _attempts(nodes, node):
+        tries = len(attempts)
+        last = next((nodes[key] for key in reversed(attempts) if key in nodes), node)
     if last.get("type") == "Suspend" and last.get("phase") == "Running":
         phase = "Suspended"
     message = str(node.get("message") or (last.get("message") if phase not in ("Succeeded",) else "") or "")
     if phase == "Failed" and last.get("phase") == "Succeeded":
         # After a run is stopped, Argo 4.1 marks a Retry node as failed even if its attempt succeeded.
         phase, message = "Succeeded", ""
-    if last is not node and phase in ("Failed", "Error") and message.startswith(_NOT_RETRIED):
-        message = str(last.get("message") or message)
+    is_external = False
+    if phase in FAILED and (is_generic(message) or message == last.get("message")):
+        failure = failure_of(last)
+        is_external = failure.code is None or failure.reason == OUT_OF_MEMORY
+        message = (failure.reason if is_external else str(last.get("message"))) or message
     if phase == "Suspended":
         message = waits_for(workflow)
     start, end = parse_time(node.get("startedAt")), parse_time(node.get("finishedAt"))
@@ -109,7 +121,19 @@ def _row(workflow: Object, nodes: dict[str, Object], node: Object, depth: int, n
         pod=pod_name(workflow, last),
         tries=tries,
         at=end or start,
+        is_external=is_external and bool(message),
     )
+
+
+def cause_of(workflow: Object) -> str:
+    """Return why a run failed or why one of its pods has not started, or "" if neither applies."""
+    nodes = nodes_of(workflow).values()
+    if phase_of(workflow) in FAILED:
+        template = ((workflow.get("spec") or {}).get("workflowTemplateRef") or {}).get("name") or ""
+        message = str(workflow["status"].get("message") or "")
+        return describe(failures_of(nodes), template.removesuffix("-once")) or in_words(workflow, message)
+    waiting = [str(node.get("message") or "") for node in nodes if node.get("phase") == "Pending"]
+    return next((text for text in waiting if text not in ("", "PodInitializing", "ContainerCreating")), "")
 
 
 def in_words(workflow: Object, message: str) -> str:

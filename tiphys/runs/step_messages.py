@@ -50,7 +50,7 @@ class StepMessages:
         for key, row in pods.items():
             if row.phase in ("Failed", "Error") and key not in self._ended:
                 self._ended.add(key)
-                self.why[key] = error_in(self._log(row, LAST_LINES))
+                self.why[key] = "" if row.is_external else error_in(self._log(row, LAST_LINES))
             elif row.phase == "Running" and self._is_due(key):
                 self.why.pop(key, None)
                 if message := newest(self._log(row, 5)):

@@ -1,0 +1,108 @@
+"""The cause of a failed run appears in `wait`, `runs` and notifications. The nodes have the shapes of real Argo."""
+
+from types import SimpleNamespace
+
+import pytest
+from notify_help import workflow
+from rich.console import Console
+
+from steps.notify.run import Run
+from steps.notify.wording import Wording
+from tiphys.runs.following import ChangeLines, tree
+from tiphys.runs.listing import run_rows
+from tiphys.runs.nodes import rows
+from tiphys.runs.step_messages import StepMessages
+
+QUOTA = 'pods "wf-1" is forbidden: failed quota: team: must specify requests.cpu for: init,wait'
+PULL = 'ImagePullBackOff: Back-off pulling image "step:9"'
+CAUSES = {
+    "main: Error (exit code 75): S3 is not responding.": "S3 is not responding.",
+    QUOTA: QUOTA,
+    'admission webhook "policy" denied the request: no owner label': "no owner label",
+    "main: OOMKilled (exit code 137)": "ran out of memory",
+    "wait: Error (exit code 64): failed to put file": "failed to put file",
+    f"Pod failed before main container starts due to {PULL}": PULL,
+    "Pod was active on the node longer than the specified deadline": "deadline. If the step has no log",
+    "The node was low on resource: memory.": "low on resource",
+}
+
+
+def node(name, kind, message, *children, template="backup", phase="Error", **more):
+    shown = name if name == "wf" else name.rpartition("].")[2]
+    values = {"id": name, "name": name, "displayName": shown, "type": kind, "templateName": template, "phase": phase}
+    return {**values, "message": message, "children": list(children), "startedAt": "2026-11-21T12:00:00Z", **more}
+
+
+def failed_run(*nodes):
+    """Return a run whose root has the notification hook as its last child, and whose notification was rejected."""
+    hook, step = "wf.hooks.notify", "wf.hooks.notify[0].tiphys-notify"
+    nodes[0]["children"].append(hook)
+    notification = [
+        node(hook, "Steps", "", step, template="tiphys-notify-hook", phase="Succeeded", nodeFlag={"hooked": True}),
+        node(step, "Pod", "the notification was rejected", template="tiphys-notify", boundaryID=hook),
+    ]
+    run = workflow("wf", "Error", message=nodes[0]["message"])
+    run["status"]["nodes"] = {item["id"]: item for item in (*nodes, *notification)}
+    return run
+
+
+def single_step(message):
+    attempts = [node("wf(0)", "Pod", "pod deleted"), node("wf(1)", "Pod", message)]
+    return failed_run(node("wf", "Retry", "No more retries left", "wf(0)", "wf(1)"), *attempts)
+
+
+def nested_step(message):
+    step, generic = "wf(0)[0].dump", "child 'wf(0)[0].dump' failed"
+    return failed_run(
+        node("wf", "Retry", generic, "wf(0)"),
+        node("wf(0)", "Steps", generic, "wf(0)[0]"),
+        node("wf(0)[0]", "StepGroup", generic, step, boundaryID="wf(0)"),
+        node(step, "Retry", "No more retries left", f"{step}(0)", template="dump", boundaryID="wf(0)"),
+        node(f"{step}(0)", "Pod", message, template="dump", boundaryID="wf(0)"),
+    )
+
+
+def views(run, capsys, log=()):
+    messages = StepMessages(SimpleNamespace(pod_log=lambda pod, tail: log))
+    messages.poll(run)
+    ChangeLines().show(run, messages)
+    lines = capsys.readouterr().err
+    Console(width=400).print(tree(run, {}, 400, messages.why))
+    return {
+        "lines": lines,
+        "tree": capsys.readouterr().out.splitlines()[0],
+        "runs": run_rows([run], 1)[0]["note"],
+        "notification": Wording("tiphys", "", "").failure(Run(run)).why,
+    }
+
+
+@pytest.mark.parametrize("shape", [single_step, nested_step])
+@pytest.mark.parametrize("message", CAUSES)
+def test_every_view_shows_the_cause(shape, message, capsys):
+    for view, text in views(shape(message), capsys).items():
+        assert CAUSES[message] in text and "No more retries" not in text, view
+
+
+def test_hook_is_not_counted_as_an_attempt():
+    assert rows(single_step(QUOTA))[0].tries == 2
+
+
+@pytest.mark.parametrize("message", list(CAUSES)[3:])
+def test_error_in_the_log_does_not_hide_why_the_pod_was_ended(message, capsys):
+    assert CAUSES[message] in views(nested_step(message), capsys, ["Error: interrupted"])["lines"]
+
+
+def test_error_without_a_pod_is_shown(capsys):
+    error = "Invalid 'when' expression"
+    run = failed_run(
+        node("wf", "Retry", "No more retries left", "wf(0)"),
+        node("wf(0)", "Steps", "child 'wf(0)[0].dump' failed"),
+        node("wf(0)[0].dump", "Skipped", error, template="dump", boundaryID="wf(0)"),
+    )
+    for view, text in views(run, capsys).items():
+        assert error in text, view
+
+
+def test_list_shows_why_a_pod_does_not_start():
+    run = workflow("wf", "Running", message=PULL, node={"phase": "Pending"})
+    assert run_rows([run], 1)[0]["note"] == PULL
