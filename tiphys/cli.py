@@ -23,7 +23,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "up": (PLATFORM, "Start the local platform."),
     "down": (PLATFORM, "Stop the local platform."),
     "status": (PLATFORM, "Show the state of the local platform."),
-    "token": (PLATFORM, "Print the bearer token of the webhooks."),
+    "token": (RUNS, "Print the bearer token of the webhooks."),
     "kubeconfig": (PLATFORM, "Print the path of the platform's kubeconfig."),
     "templates": (LISTS, "List all templates, or show the parameters of one."),
     "submit": (RUNS, "Start a run of a template."),

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from apiserver_help import ApiServer
 from http_help import Quiet, serving
+from install_help import connect, tiphys
 
 from tiphys.install import pack
 from tiphys.install.shared_bus import move_to_shared_bus
@@ -83,3 +84,11 @@ def test_rejected_token_suggests_checking_the_url_and_namespace() -> None:
 
     with serving(Unauthorized) as port, pytest.raises(ToolError, match=r"\(401\): Invalid Auth token; .*--url and -n"):
         post(f"http://127.0.0.1:{port}", "backup", {}, token="other", key="k")
+
+
+def test_token_command_uses_the_cluster_in_kubeconfig(
+    api: ApiServer, monkeypatch: pytest.MonkeyPatch, tmp_path
+) -> None:
+    add_token(connect(api, monkeypatch, "remote").cluster, "remote", "tiphys-webhook", "of-remote")
+    monkeypatch.setenv("TIPHYS_HOME", str(tmp_path))
+    assert tiphys("token -n remote") == "of-remote\n"

@@ -1,4 +1,4 @@
-"""``tiphys up``, ``down``, ``status``, ``token`` and ``kubeconfig``: the local platform."""
+"""``tiphys up``, ``down``, ``status`` and ``kubeconfig``: the local platform."""
 
 from __future__ import annotations
 
@@ -253,30 +253,6 @@ def status(as_json: bool, output: str | None) -> None:
         raise SystemExit(3)
     if status_report["problems"] or any(part["state"] in ("failed", "restarting") for part in status_report["parts"]):
         raise SystemExit(1)
-
-
-@click.command(epilog='\b\nExample:\n  curl -H "Authorization: Bearer $(tiphys token)" ...')
-def token() -> None:
-    """Print the bearer token of the webhooks."""
-    from tiphys.local.api.client import Kube
-    from tiphys.local.api.errors import ApiError, NotFound
-    from tiphys.local.platform.access import WEBHOOK_SECRET, webhook_token
-
-    settings = _platform_settings()
-
-    async def read_token() -> str:
-        async with Kube.from_home(settings.home) as kube:
-            await kube.wait_ready(1.0)
-            return await webhook_token(kube)
-
-    try:
-        click.echo(asyncio.run(read_token()))
-    except NotFound as error:
-        raise click.ClickException(f"there is no Secret {WEBHOOK_SECRET}; `tiphys up` creates it") from error
-    except ApiError as error:
-        raise click.ClickException(
-            f"the API server of {settings.home} does not respond ({error.message}); check it with `tiphys status`"
-        ) from error
 
 
 @click.command(epilog="\b\nExample:\n  kubectl --kubeconfig $(tiphys kubeconfig) get pods")

@@ -129,8 +129,7 @@ def trigger(
     output: str | None,
 ) -> None:
     """Start a run of TEMPLATE through its webhook, as a monitoring system would."""
-    from tiphys.runs.secret_names import secret_name
-    from tiphys.runs.webhook import post, read_token
+    from tiphys.runs.webhook import post
 
     template, values, _ = _check_parameters(cluster, template, pairs)
     if url is None:
@@ -141,8 +140,8 @@ def trigger(
         raise ToolError(
             f"{key!r} is not a valid key: use 1 to 40 characters from a-z, 0-9 and -, with no - at the start or end"
         )
-    token = read_token(cluster, secret_name(cluster, TOKEN_SECRET))
-    posted = post(url, template, values, token=token, key=key or secrets.token_hex(4))
+    bearer = _webhook_token(cluster)
+    posted = post(url, template, values, token=bearer, key=key or secrets.token_hex(4))
     if output is None and then_wait:
         click.echo(f"{posted.workflow} {'already exists' if posted.duplicate else 'started'}", err=True)
     if then_wait:
@@ -167,6 +166,20 @@ def wait(cluster: Cluster, name: str, timeout: float | None, output: str | None)
     Exits with 0 if the run succeeds, and 1 if it fails.
     """
     _follow(cluster, name, timeout, output)
+
+
+@click.command(epilog='\b\nExample:\n  curl -H "Authorization: Bearer $(tiphys token)" ...')
+@cluster_options
+def token(cluster: Cluster) -> None:
+    """Print the bearer token of the webhooks."""
+    click.echo(_webhook_token(cluster))
+
+
+def _webhook_token(cluster: Cluster) -> str:
+    from tiphys.runs.secret_names import secret_name
+    from tiphys.runs.webhook import read_token
+
+    return read_token(cluster, secret_name(cluster, TOKEN_SECRET))
 
 
 @click.command()
