@@ -100,6 +100,7 @@ class NodeInventory:
         clusters_that_block: Reasons why the pods of other clusters on the node must not be evicted.
         other_cluster_servers: Cluster namespace and name for each evicted server of another cluster, keyed by pod UID.
         namespace: Namespace of the drill, or "" if it is unknown.
+        event_pods: The evicted pods of Argo Events, as described by :func:`describe_event_pod`.
     """
 
     node: str
@@ -120,6 +121,7 @@ class NodeInventory:
     clusters_that_block: Sequence[str] = ()
     other_cluster_servers: Mapping[str, Key] = field(default_factory=dict)
     namespace: str = ""
+    event_pods: Sequence[str] = ()
 
     @property
     def to_evict(self) -> list[Decision]:
@@ -188,6 +190,24 @@ def inspect_node(kube: Kube, cluster: str, topology: Topology, options: DrainOpt
         else (),
         other_cluster_servers=servers_of_other_clusters(evicted.values(), (kube.namespace, cluster)),
         namespace=kube.namespace,
+        event_pods=sorted(filter(None, map(describe_event_pod, evicted.values()))),
+    )
+
+
+def describe_event_pod(pod: Object) -> str:
+    """Return how the eviction of an Argo Events pod affects triggers, or "" for any other pod."""
+    labels, name = pod["metadata"].get("labels") or {}, f"{pod['metadata'].get('namespace')}/{name_of(pod)}"
+    if "eventsource-name" in labels:
+        return f"{name} is an EventSource; unless it has other replicas, events are lost until it runs again"
+    if "sensor-name" in labels:
+        return f"{name} is a Sensor; events wait on the bus until it runs again"
+    if "eventbus-name" not in labels:
+        return ""
+    if any("persistentVolumeClaim" in volume for volume in pod["spec"].get("volumes") or []):
+        return f"{name} is an event bus; unless it has other replicas, webhooks fail until it runs again"
+    return (
+        f"{name} is an event bus without a persistent volume; unless it has other replicas, all triggers stop until "
+        "you restart its EventSources and Sensors"
     )
 
 

@@ -76,6 +76,7 @@ def _plan_items(
     yield "evicts", f"{count(len(inventory.to_evict), 'pod')} within {seconds} s ({source}):"
     for decision in inventory.to_evict:
         yield "", f"- {decision.namespace}/{decision.pod}: {_describe_eviction(inventory, decision)}"
+    yield from (("triggers", text) for text in inventory.event_pods)
     yield from _skipped_pods(inventory)
     for budget in inventory.budgets:
         budget_text = (

@@ -19,7 +19,7 @@ from steps.kube import cordon
 from steps.kube.drain import FINISHED, Action, Decision
 from steps.kube.scheduling import selector_matches
 from steps.node_drain_drill.fault import DrainNode
-from steps.node_drain_drill.inventory import DisruptionBudget, DrainOptions, NodeInventory
+from steps.node_drain_drill.inventory import DisruptionBudget, DrainOptions, NodeInventory, describe_event_pod
 from steps.node_drain_drill.other_clusters import recently_restarted
 from steps.node_drain_drill.plan import WIDTH, plan
 
@@ -48,6 +48,22 @@ def plan_text(
     return plan(
         facts(**changes), found, options, fault.seconds, hands_over=fault.hands_over, dry_run=dry_run, backups=backups
     )
+
+
+@pytest.mark.parametrize(
+    ("label", "volume", "text"),
+    [
+        ("eventbus-name", "emptyDir", "all triggers stop until you restart"),
+        ("eventbus-name", "persistentVolumeClaim", "webhooks fail until it runs again"),
+        ("eventsource-name", "emptyDir", "events are lost"),
+        ("sensor-name", "emptyDir", "events wait on the bus"),
+    ],
+)
+def test_plan_names_the_evicted_pods_of_argo_events(label: str, volume: str, text: str) -> None:
+    pod = {"metadata": {"name": "p", "namespace": "ns", "labels": {label: "x"}}, "spec": {"volumes": [{volume: {}}]}}
+    words = " ".join(plan_text(drained(), found(event_pods=[describe_event_pod(pod)])).split())
+    assert "triggers ns/p is" in words and text in words
+    assert describe_event_pod({"metadata": {"name": "p"}, "spec": {}}) == ""
 
 
 def test_node_with_one_member_is_accepted_and_the_plan_lists_its_pods() -> None:
