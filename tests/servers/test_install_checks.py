@@ -90,8 +90,11 @@ def test_controller_is_checked_for_readiness_version_and_namespace(kube: Kube) -
     assert level == "error" and "none of its pods is ready" in text
     level, text = check("workflow-controller:v3.5.1")
     assert level == "error" and "older than 3.7" in text
-    assert check("workflow-controller:v3.7.0")[0] == "warning"
-    assert check("workflow-controller:latest")[0] == "warning"
+    for version in ("v3.7.0", "v3.7.13", "v4.0.0", "v4.0.4"):
+        level, text = check(f"workflow-controller:{version}")
+        assert level == "warning" and "CVE-2026-40886" in text
+    for version in ("v3.7.14", "v3.7.15", "v4.0.5", "v5.0.0", "v3.7", "latest"):
+        assert check(f"workflow-controller:{version}")[0] == "ok"
     assert check("workflow-controller:v4.1.2", 1, "--namespaced")[0] == "ok", (
         "the controller runs in the installation's namespace"
     )
@@ -111,7 +114,8 @@ def test_argo_events_without_dead_letters_is_too_old(kube: Kube) -> None:
     found = check("v1.9.2")
     assert found.level == "error" and "is older than 1.9.3" in found.text
     assert any("dead letter" in line for line in found.fix), "the fix must explain the minimum version"
-    assert check("v1.9.3").level == "ok"
+    assert check("v1.9.3").fix == ("upgrade it to 1.9.6 or later",)
+    assert check("v1.9.6").level == "ok"
     assert check("v1.9").level == "ok", "a tag without a patch version is accepted"
 
 
@@ -350,3 +354,20 @@ def test_missing_or_invalid_image_pull_secret_is_a_warning(kube: Kube) -> None:
     assert level == "warning" and "it has keystore)" in text
     kube.call("PATCH", kube.path_of(secret), {"data": {".dockerconfigjson": "e30="}}, content_type=MERGE)
     assert found() == [("ok", "Secret registry exists")]
+
+
+@pytest.mark.parametrize(
+    ("name", "jetstream", "survives"),
+    [
+        ("one", {"replicas": 1}, False),
+        ("one-copy", {"replicas": 3, "streamConfig": "replicas: 1\n"}, False),
+        ("three", {"replicas": 3}, True),
+        ("volume", {"replicas": 1, "persistence": {}}, True),
+    ],
+)
+def test_bus_that_loses_its_streams_is_reported(kube: Kube, name: str, jetstream: Object, survives: bool) -> None:
+    other = Kube(Cluster(Address(kube.cluster.where.kubeconfig, None, name)), name)
+    other.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+    bus = {"apiVersion": "argoproj.io/v1alpha1", "kind": "EventBus", "metadata": {"name": "default"}}
+    other.create({**bus, "spec": {"jetstream": {"version": "latest", **jetstream}}})
+    assert ("event-bus-storage" not in [finding.check for finding in check_cluster.event_bus(other)]) == survives

@@ -103,6 +103,7 @@ def _examine(
         check_argo,
         check_notifications,
         check_parts,
+        check_quota,
         check_step_image,
         existing,
         instance,
@@ -137,6 +138,9 @@ def _examine(
         checks.examine(kube, objects, s3, rights=not found.helm_release),
         check_parts.check(kube, found, events=options.events),
         check_argo.check_installed(found.objects, options.instance_id),
+        check_quota.check(
+            kube, [*found.objects, *check_quota.installed_events(kube)] if found.is_installed else objects
+        ),
         check_image(),
         map(check_notifications.check, [kube]),
     )

@@ -87,9 +87,13 @@ def check(kube: Kube, part: Upstream, found: Controllers) -> Finding:
         consequence = (f"with that version, {part.lacked}",) if part.lacked else ()
         fix = (*consequence, f"upgrade it to {part.version}:", *part.how)
         return Finding(name, ERROR, f"{where} is older than {oldest}", fix)
-    tested = upstream.parsed(part.version)
-    if not installed or not tested or installed[:1] != tested[:1]:
-        return Finding(name, WARNING, f"{where}; Tiphys was developed against {part.version}")
+    # A tag such as `latest` or `v3.7` does not show which patch release is running.
+    if installed and len(installed) == 3:
+        problems = [problem for problem in part.problems if problem.first <= installed < problem.fixed]
+        if problems:
+            fixed = ".".join(map(str, max(problem.fixed for problem in problems)))
+            effects = "; ".join(problem.effect for problem in problems)
+            return Finding(name, WARNING, f"{where}: {effects}", (f"upgrade it to {fixed} or later",))
     return Finding(name, OK, where)
 
 

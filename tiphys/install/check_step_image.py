@@ -44,6 +44,8 @@ class StepImage:
     version: str
     pull_secrets: tuple[str, ...] = ()
     tolerations: list[Object] = field(default_factory=list)
+    placement: Object = field(default_factory=dict)
+    """The templates' `nodeSelector` and `securityContext`, if they have them."""
 
 
 def of(objects: list[Object]) -> StepImage | None:
@@ -59,6 +61,11 @@ def of(objects: list[Object]) -> StepImage | None:
                     variables.get(VARIABLE) or "0.1.0",
                     tuple(sorted(images.pull_secrets(objects))),
                     manifest["spec"].get("tolerations") or [],
+                    {
+                        key: value
+                        for key, value in manifest["spec"].items()
+                        if key in ("nodeSelector", "securityContext")
+                    },
                 )
     return None
 
@@ -86,7 +93,7 @@ def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
         "command": ["python", "-c", _PROGRAM],
         "terminationMessagePolicy": "FallbackToLogsOnError",
         # Set both requests and limits, because a ResourceQuota may require them.
-        "resources": {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}},
+        "resources": {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"cpu": "500m", "memory": "512Mi"}},
         "securityContext": {
             "allowPrivilegeEscalation": False,
             "readOnlyRootFilesystem": True,
@@ -107,6 +114,7 @@ def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
         "imagePullSecrets": [{"name": name} for name in image.pull_secrets],
         "tolerations": image.tolerations,
         "containers": [container],
+        **image.placement,
     }
     if has_account:
         spec["serviceAccountName"] = _ACCOUNT

@@ -9,6 +9,15 @@ Version = tuple[int, ...]
 
 
 @dataclass(frozen=True)
+class KnownProblem:
+    """A problem of all versions from `first` up to, but not including, `fixed`."""
+
+    first: Version
+    fixed: Version
+    effect: str
+
+
+@dataclass(frozen=True)
 class Upstream:
     """A third-party component that Tiphys depends on.
 
@@ -23,6 +32,7 @@ class Upstream:
         kinds: The kinds that Tiphys uses.
         how: Commands that install `version`.
         lacked: Explanation of why versions before `oldest` do not work, or "".
+        problems: Known problems of supported versions.
     """
 
     name: str
@@ -36,7 +46,14 @@ class Upstream:
     kinds: tuple[str, ...]
     how: tuple[str, ...]
     lacked: str = ""
+    problems: tuple[KnownProblem, ...] = ()
 
+
+_CRASH = "one pod with a malformed annotation crashes the controller until it is deleted (CVE-2026-40886)"
+_OPEN_TEMPLATES = (
+    "Argo Server shows templates without a valid token (CVE-2026-28229), and podSpecPatch bypasses "
+    "templateReferencing (CVE-2026-31892)"
+)
 
 WORKFLOWS = Upstream(
     name="Argo Workflows",
@@ -52,6 +69,13 @@ WORKFLOWS = Upstream(
         "kubectl create namespace argo",
         "kubectl apply --server-side -n argo -f "
         "https://github.com/argoproj/argo-workflows/releases/download/v4.1.2/install.yaml",
+    ),
+    problems=(
+        KnownProblem((3, 7, 0), (3, 7, 7), "a step whose pod fails before its containers end can count as succeeded"),
+        KnownProblem((3, 7, 0), (3, 7, 11), _OPEN_TEMPLATES),
+        KnownProblem((4, 0, 0), (4, 0, 2), _OPEN_TEMPLATES),
+        KnownProblem((3, 7, 0), (3, 7, 14), _CRASH),
+        KnownProblem((4, 0, 0), (4, 0, 5), _CRASH),
     ),
 )
 EVENTS = Upstream(
@@ -71,6 +95,9 @@ EVENTS = Upstream(
         "https://raw.githubusercontent.com/argoproj/argo-events/v1.9.11/manifests/install.yaml",
     ),
     lacked="an event that cannot start a run is lost without a dead letter",
+    problems=(
+        KnownProblem((1, 9, 3), (1, 9, 6), "anyone who can edit a Sensor can take over a node (CVE-2025-32445)"),
+    ),
 )
 MYSQL = Upstream(
     name="MySQL Operator",
