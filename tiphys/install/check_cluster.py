@@ -121,8 +121,8 @@ def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
         yield Finding("event-bus", OK, "ready")
     if kube.cluster.where.platform is None and not _survives_eviction(bus):
         text = "it keeps its only copy of the streams in the pod, so triggers stop after an eviction or a node drain"
-        fix = "ask its owner to set" if is_shared else "upgrade Tiphys (docs/install.md), or set"
-        yield Finding("event-bus-storage", WARNING, text, (f"{fix} spec.jetstream.persistence on a new EventBus",))
+        advice = "ask its owner to set" if is_shared else "upgrade Tiphys (docs/install.md), or set"
+        yield Finding("event-bus-storage", WARNING, text, (f"{advice} spec.jetstream.persistence on a new EventBus",))
 
 
 def _survives_eviction(bus: Object) -> bool:
