@@ -6,6 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
 
+from steps.check_cluster import triggers
 from steps.check_cluster.examine import CheckedCluster
 from steps.check_cluster.metrics import LEVELS
 from steps.check_cluster.report import Missing
@@ -72,7 +73,7 @@ def cluster_metrics(examined: Sequence[CheckedCluster], missing: Missing, unchec
     entries += [
         ClusterMetrics(name, health_level=LEVELS[CRITICAL], critical=1)
         for name, finding in missing
-        if finding.severity == CRITICAL
+        if finding.severity == CRITICAL and finding.check != triggers.CHECK
     ]
     rows = [dict(zip(KEYS, map(str, asdict(entry).values()), strict=True)) for entry in entries]
     return json.dumps(rows, separators=(",", ":"))

@@ -14,7 +14,7 @@ import click
 
 from steps import polling
 from steps.alerts.new_primary import notice_new_primary
-from steps.check_cluster import metrics, report
+from steps.check_cluster import metrics, report, triggers
 from steps.check_cluster.cluster_metrics import cluster_metrics
 from steps.check_cluster.critical_findings import critical_findings
 from steps.check_cluster.examine import CheckedCluster, examine
@@ -84,9 +84,10 @@ def check_cluster(namespace: str, cluster: str, fail_on: str, print_json: bool) 
 def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     """Check the health of every InnoDBCluster in the namespace. The scheduled check runs this step.
 
-    It exits with code 31 if any cluster has a critical finding, or if a cluster is declared in the ConfigMap
-    tiphys-clusters but does not exist. For a cluster labelled tiphys.dev/incidents: "on", it records the primary and
-    starts an incident report if the primary has changed unexpectedly. It changes nothing else.
+    It exits with code 31 if any cluster has a critical finding, if a cluster is declared in the ConfigMap
+    tiphys-clusters but does not exist, or if a test event does not reach the Sensors. For a cluster labelled
+    tiphys.dev/incidents: "on", it records the primary and starts an incident report if the primary has changed
+    unexpectedly. It changes nothing else.
     """
     started = polling.now()
     kube = client.connect(namespace)
@@ -98,7 +99,7 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
     if not by_name:
         log("clusters-not-found", namespace=namespace)
     backups = read_backups(resources)
-    missing = judge_missing(declarations, existing)
+    missing = [*judge_missing(declarations, existing), *triggers.check(kube, os.environ.get("TIPHYS_WORKFLOW", ""))]
     for name, finding in missing:
         _log_finding(name, finding)
     checked, refusals, errors, unchecked = [], list[str](), list[StepError](), dict[str, BackupStatus]()
@@ -156,7 +157,7 @@ def write_reports(
     Args:
         fail_on: Lowest severity that makes the step fail, or "never".
         as_json: Whether to also print the JSON report.
-        missing: Findings about declared clusters that could not be examined.
+        missing: Findings about triggers, and about declared clusters that could not be examined.
         unchecked: The backup status of each cluster that exists but could not be checked, by name.
         listed_at: Time at which the clusters were listed, as a Unix timestamp. The default is now.
         started: Value of `polling.now` when the check began, for the duration in the JUnit report.

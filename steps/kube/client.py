@@ -33,7 +33,7 @@ RESOURCES = {
     "jobs": "/apis/batch/v1",
     "poddisruptionbudgets": _POLICY,
     "networkpolicies": "/apis/networking.k8s.io/v1",
-    **dict.fromkeys(["workflows", "workflowtemplates", "cronworkflows"], _ARGO),
+    **dict.fromkeys(["workflows", "workflowtemplates", "cronworkflows", "sensors"], _ARGO),
     **dict.fromkeys(["innodbclusters", "mysqlbackups"], _MYSQL),
     "selfsubjectaccessreviews": _ACCESS,
 }

@@ -179,7 +179,7 @@ class Rules:
                 condition = self._occurred(key, cluster, at)
                 if set(checks) - set(condition.causes) or condition.told <= self._ago(REMINDER):
                     findings.sort(key=lambda item: item.get("check") in condition.causes)
-                    history = f"The cluster has had critical findings since {condition.since}." if known else ""
+                    history = f"There have been critical findings since {condition.since}." if known else ""
                     self._tell(condition, self.wording.findings(run, cluster, findings, history))
                 condition.causes = checks
                 continue

@@ -112,6 +112,7 @@ ACCOUNTS_BY_MODULE = {
     "game_day/steady_state.py": [GAME_DAYS],
     "game_day/stop.py": [GAME_DAYS],
     "check_cluster/step.py": [RUNBOOKS],
+    "check_cluster/triggers.py": [RUNBOOKS],
     "mysql/connection.py": [
         RUNBOOKS,
         BACKUPS,
