@@ -12,6 +12,7 @@ from typing import Any
 from eventsources import runbooks as webhook
 from eventsources import watch
 from eventsources.triggerable import Runbook
+from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT, trigger
 from steps.alerts import dispatch_alerts, dispatch_failure
 from steps.declare import StepCommand
@@ -26,6 +27,10 @@ If the filter rejects the event, the local gateway returns `reason` to the calle
 
 
 def build() -> dict[str, Any]:
+    return with_probe(_sensor())
+
+
+def _sensor() -> dict[str, Any]:
     return {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "Sensor",

@@ -13,6 +13,7 @@ from typing import Any
 from eventsources.calendar import NAME as EVENT_SOURCE
 from eventsources.calendar import WEEKLY_GAME_DAY
 from sensors.delivery import dead_letter, delivery
+from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT
 from workflows.security import events_pod
 
@@ -21,7 +22,7 @@ STARTS = {WEEKLY_GAME_DAY: "start-game-days"}
 
 
 def build() -> dict[str, Any]:
-    return sensor(STARTS)
+    return with_probe(sensor(STARTS))
 
 
 def sensor(starts: dict[str, str]) -> dict[str, Any]:

@@ -13,6 +13,7 @@ from typing import Any
 from eventsources.github import EVENT, NAME, OVERLAY, OWNER, REPOSITORY
 from eventsources.triggerable import Runbook, triggerable
 from sensors import lua
+from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT, trigger
 from workflows.security import events_pod
 
@@ -23,7 +24,7 @@ DISPATCH, OURS = "TIPHYS_DISPATCH", "TIPHYS_REPOSITORY"
 
 
 def build() -> dict[str, Any]:
-    return sensor(triggerable())
+    return with_probe(sensor(triggerable()))
 
 
 def sensor(runbooks: Iterable[Runbook], repository: str = f"{OWNER}/{REPOSITORY}") -> dict[str, Any]:

@@ -15,13 +15,14 @@ from eventsources.runbooks import NAME as EVENT_SOURCE
 from eventsources.triggerable import Runbook, triggerable
 from sensors.delivery import dead_letter, delivery
 from sensors.lua import environment, naming, script
+from sensors.probe import with_probe
 from workflows.security import events_pod
 
 SERVICE_ACCOUNT = "tiphys-events"
 
 
 def build() -> dict[str, Any]:
-    return sensor(triggerable())
+    return with_probe(sensor(triggerable()))
 
 
 def sensor(runbooks: Iterable[Runbook]) -> dict[str, Any]:

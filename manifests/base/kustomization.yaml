@@ -11,6 +11,7 @@ resources:
   - incidents.yaml
   - namespace.yaml
   - notify-state.yaml
+  - probe.yaml
   - roles.yaml
   - service-accounts.yaml
   - settings.yaml

@@ -82,6 +82,10 @@ rules:
     resources: ["cronworkflows"]
     resourceNames: ["nightly-backup"]
     verbs: ["get"]
+  # check-all-clusters expects its test event to reach every Sensor.
+  - apiGroups: ["argoproj.io"]
+    resources: ["sensors"]
+    verbs: ["list"]
   # check-all-clusters starts an incident report after an unexpected failover, and records that it did.
   - apiGroups: ["argoproj.io"]
     resources: ["workflows"]
@@ -627,6 +631,11 @@ rules:
   - apiGroups: [""]
     resources: ["configmaps"]
     verbs: ["create"]
+  # They record the test events of the hourly check. Argo Events reads an object before it patches it.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["tiphys-probe"]
+    verbs: ["get", "patch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

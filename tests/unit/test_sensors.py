@@ -186,8 +186,12 @@ def test_lua_character_classes_are_escaped() -> None:
     assert lua_class("a-z0-9.%-") == "a-z0-9%.%%%-"
 
 
+def run_triggers(manifest: dict[str, Any]) -> list[dict[str, Any]]:
+    return [trigger for trigger in manifest["spec"]["triggers"] if trigger["template"]["name"] != "probe"]
+
+
 def test_targets_have_no_fallback_anywhere() -> None:
-    for trigger in build_sensor()["spec"]["triggers"]:
+    for trigger in run_triggers(build_sensor()):
         workflow = trigger["template"]["k8s"]["source"]["resource"]
         names = [p["name"] for p in workflow["spec"]["arguments"]["parameters"]]
         assert all(set(p) == {"name"} for p in workflow["spec"]["arguments"]["parameters"])
@@ -200,7 +204,7 @@ def test_targets_have_no_fallback_anywhere() -> None:
 
 
 def test_every_trigger_has_retries_a_rate_limit_and_a_dead_letter() -> None:
-    triggers = [each for build in (build_sensor, build_calendar, build_github) for each in build()["spec"]["triggers"]]
+    triggers = [each for build in (build_sensor, build_calendar, build_github) for each in run_triggers(build())]
     assert len(triggers) == 2 * len(triggerable()) + 1
     for trigger in triggers:
         last = trigger["dlqTrigger"]
@@ -273,7 +277,7 @@ def test_event_source_and_sensor_list_the_same_runbooks_and_are_supported() -> N
     assert check(source) == [] and check(wanted) == []
     names = {runbook.name for runbook in triggerable()}
     assert names == set(source["spec"]["webhook"]) - {"alertmanager"}
-    assert names == {dependency["eventName"] for dependency in wanted["spec"]["dependencies"]}
+    assert names | {"probe"} == {dependency["eventName"] for dependency in wanted["spec"]["dependencies"]}
     assert "failover-drill" in names and "reap" not in names
 
 
@@ -332,7 +336,7 @@ def test_runbook_is_derived_from_the_template_parameters() -> None:
         ("spec.triggers[0].template.argoWorkflow", lambda s: s["triggers"][0]["template"].update(argoWorkflow={})),
         (
             "spec.triggers[0].template.k8s.operation",
-            lambda s: s["triggers"][0]["template"]["k8s"].update(operation="patch"),
+            lambda s: s["triggers"][0]["template"]["k8s"].update(operation="delete"),
         ),
         (
             "spec.triggers[0].template.k8s.parameters[0].src.dataTemplate",

@@ -75,7 +75,8 @@ def test_shared_namespace_gets_no_bus_calendar_or_permission(moved: list[Object]
 def test_team_keeps_only_the_roles_so_its_cronworkflow_starts_game_days(moved: list[Object]) -> None:
     kept = [item for item in moved if parts.part_of(item) == parts.EVENTS and item["metadata"]["namespace"] == "shop"]
     assert [(item["kind"], item["metadata"]["name"]) for item in kept] == [
-        (kind, name) for kind in ("Role", "RoleBinding") for name in ("tiphys-events", "tiphys-watch")
+        ("ConfigMap", "tiphys-probe"),
+        *((kind, name) for kind in ("Role", "RoleBinding") for name in ("tiphys-events", "tiphys-watch")),
     ]
 
 
@@ -92,13 +93,15 @@ def test_sensor_account_can_only_create_runs_and_dead_letters_for_its_team(moved
     assert [(rule["resources"], rule["verbs"]) for rule in role["rules"]] == [
         (["workflows"], ["create"]),
         (["configmaps"], ["create"]),
+        (["configmaps"], ["get", "patch"]),
     ]
+    assert role["rules"][-1]["resourceNames"] == ["tiphys-probe"]
 
 
 def test_no_event_data_can_change_the_namespace_of_a_run_or_dead_letter(moved: list[Object]) -> None:
     triggers = [trigger for sensor in of_kind(moved, "Sensor") for trigger in sensor["spec"]["triggers"]]
     assert triggers
-    for action in (*triggers, *(trigger["dlqTrigger"] for trigger in triggers)):
+    for action in (*triggers, *(trigger["dlqTrigger"] for trigger in triggers if "dlqTrigger" in trigger)):
         assert "parameters" not in action, "these could rewrite the trigger itself"
         create = action["template"]["k8s"]
         assert create["source"]["resource"]["metadata"]["namespace"] == "shop"
@@ -109,7 +112,7 @@ def test_no_event_data_can_change_the_namespace_of_a_run_or_dead_letter(moved: l
 def test_sensors_listen_only_to_their_own_event_source(moved: list[Object]) -> None:
     for sensor in of_kind(moved, "Sensor"):
         name = sensor["metadata"]["name"]
-        expected = {"tiphys-shop-runbooks", "tiphys-shop-watch"} if name == "tiphys-shop-alerts" else {name}
+        expected = {"tiphys-shop-runbooks" if name == "tiphys-shop-alerts" else name, "tiphys-shop-watch"}
         assert {item["eventSourceName"] for item in sensor["spec"]["dependencies"]} == expected
 
 

@@ -96,7 +96,8 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
     for subject in manifest.get("subjects", []):
         subject |= {"name": shared_name(subject["name"], namespace), "namespace": events_namespace}
     # Leave Roles and RoleBindings in the team's namespace, because they grant access to that namespace.
-    if kind in ("Role", "RoleBinding"):
+    # The ConfigMap in which the Sensors record test events stays there too, because the hourly check reads it.
+    if kind in ("Role", "RoleBinding", "ConfigMap"):
         return manifest
     metadata["namespace"] = events_namespace
     metadata["labels"][TEAM] = namespace
@@ -104,7 +105,7 @@ def _move(manifest: Object, namespace: str, events_namespace: str) -> Object:
         holder[key] = shared_name(holder[key], namespace)
     if kind == "Sensor":
         for trigger in manifest["spec"]["triggers"]:
-            for action in (trigger, trigger["dlqTrigger"]):
+            for action in filter(None, (trigger, trigger.get("dlqTrigger"))):
                 action["template"]["k8s"]["source"]["resource"]["metadata"]["namespace"] = namespace
     return manifest
 

@@ -8,6 +8,19 @@ metadata:
     tiphys.dev/part: events
 spec:
   resource:
+    probe:
+      eventTypes:
+        - ADD
+        - UPDATE
+      filter:
+        labels:
+          - key: tiphys.dev/probe
+            operation: exists
+            value: ''
+      group: ''
+      namespace: tiphys
+      resource: pods
+      version: v1
     servers:
       eventTypes:
         - UPDATE

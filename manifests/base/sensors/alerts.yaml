@@ -139,6 +139,9 @@ spec:
             return failure("node-lost", condition(new, "Ready").lastTransitionTime)
           end
           return {ignored = true}
+    - name: probe
+      eventName: probe
+      eventSourceName: watch
   template:
     container:
       resources:
@@ -327,3 +330,19 @@ spec:
                     - name: ready-since
                 workflowTemplateRef:
                   name: dispatch-failure
+    - template:
+        name: probe
+        conditions: probe
+        k8s:
+          operation: patch
+          parameters:
+            - dest: data.alerts
+              src:
+                dataKey: body.metadata.labels.tiphys\.dev/probe
+                dependencyName: probe
+          source:
+            resource:
+              apiVersion: v1
+              kind: ConfigMap
+              metadata:
+                name: tiphys-probe

@@ -418,6 +418,9 @@ spec:
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "verify-backup-" .. tostring(keys[1]) or ""
           return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["mode"]="choice", ["servers"]="number", ["queries"]="", ["query-seconds"]="seconds", ["max-rto"]="duration", ["max-age"]="duration", ["parallel"]="number", ["timeout-seconds"]="seconds", ["compare"]="choice", ["compare-server"]="", ["rate-limit"]="number"})
+    - name: probe
+      eventName: probe
+      eventSourceName: watch
   template:
     container:
       env:
@@ -2608,3 +2611,19 @@ spec:
                     - name: rate-limit
                 workflowTemplateRef:
                   name: verify-backup
+    - template:
+        name: probe
+        conditions: probe
+        k8s:
+          operation: patch
+          parameters:
+            - dest: data.runbooks
+              src:
+                dataKey: body.metadata.labels.tiphys\.dev/probe
+                dependencyName: probe
+          source:
+            resource:
+              apiVersion: v1
+              kind: ConfigMap
+              metadata:
+                name: tiphys-probe

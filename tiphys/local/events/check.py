@@ -148,7 +148,9 @@ def _trigger(path: str, trigger: dict[str, Any], dependencies: set[str]) -> list
     errors = _unknown(path, trigger, {"template", "retryStrategy", "atLeastOnce", "rateLimit", "dlqTrigger"})
     errors += _retries(f"{path}.retryStrategy", trigger.get("retryStrategy"))
     errors += _rate(f"{path}.rateLimit", trigger.get("rateLimit"))
-    errors += _template(f"{path}.template", trigger.get("template") or {}, "Workflow")
+    template = trigger.get("template") or {}
+    is_patch = (template.get("k8s") or {}).get("operation") == "patch"
+    errors += _template(f"{path}.template", template, *(("ConfigMap", "patch") if is_patch else ("Workflow",)))
     conditions = (trigger.get("template") or {}).get("conditions")
     if conditions not in dependencies:
         errors.append(f"{path}.template.conditions: {conditions!r}; expected the name of one dependency")
@@ -186,11 +188,11 @@ def _rate(path: str, spec: dict[str, Any] | None) -> list[str]:
     return errors
 
 
-def _template(path: str, template: dict[str, Any], kind: str) -> list[str]:
+def _template(path: str, template: dict[str, Any], kind: str, operation: str = "create") -> list[str]:
     errors = _unknown(path, template, {"name", "conditions", "k8s"}) + _missing(path, template, ("name",))
     k8s, path = template.get("k8s") or {}, f"{path}.k8s"
     errors += _unknown(path, k8s, _K8S)
-    if k8s.get("operation", "create") != "create":
+    if k8s.get("operation", "create") != operation:
         errors.append(f"{path}.operation: {k8s['operation']!r}; only create is supported")
     resource = (k8s.get("source") or {}).get("resource") or {}
     errors += _unknown(f"{path}.source", k8s.get("source") or {}, {"resource"})

@@ -10,10 +10,11 @@ import asyncio
 import logging
 
 from tiphys.local.api.client import Kube
+from tiphys.local.api.errors import ApiError
 from tiphys.local.api.informer import Informer, Key, key_of
 from tiphys.local.events.routes import Directory, Object, Watch
 from tiphys.local.events.store import Store, StoreError
-from tiphys.local.events.triggers import EventIgnored, EventRefused, trigger_workflows
+from tiphys.local.events.triggers import EventIgnored, EventRefused, trigger_patches, trigger_workflows
 from tiphys.local.events.worker import Worker
 
 log = logging.getLogger(__name__)
@@ -66,12 +67,17 @@ class ResourceSource:
                     await self._trigger(watch, resource_event(change, obj, old))
 
     async def _trigger(self, watch: Watch, event: Object) -> None:
+        sensors = self._directory.sensors(watch.namespace)
         try:
-            for item in trigger_workflows(self._directory.sensors(watch.namespace), watch.source, watch.event, event):
+            patches = trigger_patches(sensors, watch.source, watch.event, event)
+            for patch in patches:
+                meta = patch["metadata"]
+                await self._kube.patch("configmaps", meta["name"], {"data": patch.get("data")}, meta["namespace"])
+            for item in [] if patches else trigger_workflows(sensors, watch.source, watch.event, event):
                 accepted = await self._store.accept(item.workflow, item.dead_letter, item.delivery)
                 log.info("workflow-accepted", extra={"workflow": accepted.name, "watch": watch.event})
                 self._worker.wake()
         except EventIgnored:
             pass
-        except (EventRefused, StoreError) as error:
+        except (ApiError, EventRefused, StoreError) as error:
             log.warning("watch-event-lost", extra={"watch": watch.event, "error": str(error)})

@@ -81,14 +81,25 @@ def trigger_workflows(sensors: list[Object], source: str, name: str, event: Obje
     raise EventRefused(next(filter(None, reasons)))
 
 
-def _listening(sensor: Object, source: str, name: str) -> Iterator[tuple[Object, Object]]:
+def trigger_patches(sensors: list[Object], source: str, name: str, event: Object) -> list[Object]:
+    """Return the ConfigMap patches that an event triggers. Only resource events can trigger them."""
+    return [
+        _resource(sensor, trigger["template"], event)
+        for sensor in sensors
+        for dependency, trigger in _listening(sensor, source, name, "patch")
+        if _filter_event(dependency, event, {}) is not None
+    ]
+
+
+def _listening(sensor: Object, source: str, name: str, operation: str = "create") -> Iterator[tuple[Object, Object]]:
     dependencies = {
         dependency["name"]: dependency
         for dependency in sensor["spec"]["dependencies"]
         if (dependency["eventSourceName"], dependency["eventName"]) == (source, name)
     }
     for trigger in sensor["spec"]["triggers"]:
-        if dependency := dependencies.get(trigger["template"]["conditions"]):
+        is_wanted = trigger["template"]["k8s"].get("operation", "create") == operation
+        if is_wanted and (dependency := dependencies.get(trigger["template"]["conditions"])):
             yield dependency, trigger
 
 

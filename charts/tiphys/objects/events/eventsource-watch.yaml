@@ -9,6 +9,19 @@ metadata:
   namespace: '@NAMESPACE@'
 spec:
   resource:
+    probe:
+      eventTypes:
+        - ADD
+        - UPDATE
+      filter:
+        labels:
+          - key: tiphys.dev/probe
+            operation: exists
+            value: ''
+      group: ''
+      namespace: '@NAMESPACE@'
+      resource: pods
+      version: v1
     servers:
       eventTypes:
         - UPDATE

@@ -43,6 +43,9 @@ spec:
             event.occasion = string.format("%04d%02d%02d-%02d%02d", year, month, day, math.floor(minutes / 60), minutes % 60)
           end
           return event
+    - name: probe
+      eventName: probe
+      eventSourceName: watch
   template:
     container:
       resources:
@@ -124,3 +127,19 @@ spec:
               spec:
                 workflowTemplateRef:
                   name: start-game-days
+    - template:
+        name: probe
+        conditions: probe
+        k8s:
+          operation: patch
+          parameters:
+            - dest: data.calendar
+              src:
+                dataKey: body.metadata.labels.tiphys\.dev/probe
+                dependencyName: probe
+          source:
+            resource:
+              apiVersion: v1
+              kind: ConfigMap
+              metadata:
+                name: tiphys-probe

@@ -115,6 +115,12 @@ rules:
   - apiGroups:
       - argoproj.io
     resources:
+      - sensors
+    verbs:
+      - list
+  - apiGroups:
+      - argoproj.io
+    resources:
       - workflows
     verbs:
       - get

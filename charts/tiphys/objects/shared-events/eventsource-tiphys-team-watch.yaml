@@ -10,6 +10,19 @@ metadata:
   namespace: '@EVENTS_NAMESPACE@'
 spec:
   resource:
+    probe:
+      eventTypes:
+        - ADD
+        - UPDATE
+      filter:
+        labels:
+          - key: tiphys.dev/probe
+            operation: exists
+            value: ''
+      group: ''
+      namespace: '@NAMESPACE@'
+      resource: pods
+      version: v1
     servers:
       eventTypes:
         - UPDATE

@@ -20,3 +20,12 @@ rules:
       - configmaps
     verbs:
       - create
+  - apiGroups:
+      - ''
+    resourceNames:
+      - tiphys-probe
+    resources:
+      - configmaps
+    verbs:
+      - get
+      - patch

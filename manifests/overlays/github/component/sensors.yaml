@@ -418,6 +418,9 @@ spec:
         script: |
           local event = assert(loadstring(os.getenv("TIPHYS_DISPATCH")))(event, os.getenv("TIPHYS_REPOSITORY"))
           return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["mode"]="choice", ["servers"]="number", ["queries"]="", ["query-seconds"]="seconds", ["max-rto"]="duration", ["max-age"]="duration", ["parallel"]="number", ["timeout-seconds"]="seconds", ["compare"]="choice", ["compare-server"]="", ["rate-limit"]="number"})
+    - name: probe
+      eventName: probe
+      eventSourceName: watch
   template:
     container:
       env:
@@ -2625,3 +2628,19 @@ spec:
                     - name: rate-limit
                 workflowTemplateRef:
                   name: verify-backup
+    - template:
+        name: probe
+        conditions: probe
+        k8s:
+          operation: patch
+          parameters:
+            - dest: data.github
+              src:
+                dataKey: body.metadata.labels.tiphys\.dev/probe
+                dependencyName: probe
+          source:
+            resource:
+              apiVersion: v1
+              kind: ConfigMap
+              metadata:
+                name: tiphys-probe
