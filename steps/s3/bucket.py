@@ -14,6 +14,7 @@ from typing import Any
 
 from steps.errors import StepError
 from steps.log import log
+from steps.s3.conditional import create_by_claims, enforces_conditions, http_status
 from steps.s3.download import ObjectStream
 from steps.s3.layers import Layered
 from steps.s3.parallel import THREADS
@@ -53,6 +54,7 @@ class Bucket(Layered):
         self.client = client
         self.write, self.checksum = dict(write or {}), checksum
         self.part_bytes = PART_BYTES
+        self._supports: dict[str, bool] = {}  # A dict, so that the copies made by `own` share it.
         super().__init__(name, prefix, self.root(name) if prefix else None)
 
     @classmethod
@@ -80,43 +82,54 @@ class Bucket(Layered):
 
     def put(self, key: str, content: bytes) -> None:
         """Write an object in a single request, replacing any existing object with this key."""
-        with_retries(f"write {self.full_key(key)}", self.name, lambda: self._put(key, content))
+        self.put_with(key, content)
 
-    def put_new(self, key: str, content: bytes) -> None:
+    def put_with(self, key: str, content: bytes, **arguments: str) -> Any:
+        """Like `put`, but with extra arguments for PutObject. Return the response."""
+        return with_retries(f"write {self.full_key(key)}", self.name, lambda: self._put(key, content, **arguments))
+
+    def put_new(self, key: str, content: bytes, *, placeholder: bool = False) -> None:
         """Write an object only if the key does not exist yet.
 
-        If the server does not support conditional writes, this is logged and the object is written unconditionally.
+        The first call tests whether the server supports conditional writes. See `steps.s3.conditional`.
+
+        Args:
+            placeholder: Whether the caller will overwrite the object later.
 
         Raises:
             ObjectExists: An object with this key and different content already exists.
         """
-        from botocore.exceptions import ClientError
+        if "conditions" not in self._supports:
+            self._supports["conditions"] = enforces_conditions(self, key)
+            if not self._supports["conditions"]:
+                log("condition-unsupported", key=key, reason="the S3 server does not support If-None-Match")
+        if self._supports["conditions"]:
+            created = self._put_if_absent(key, content)
+        else:
+            created = create_by_claims(self.own, key, content, placeholder=placeholder)
+        if not created:
+            raise ObjectExists(
+                f"S3 bucket {self.name} already contains {key} with different content. Another process is writing to "
+                "this location. Wait for it to finish, then run this again."
+            )
 
-        def attempt() -> None:
-            try:
-                self._put(key, content, IfNoneMatch="*")
-            except ClientError as error:
-                code = error.response["Error"]["Code"]
-                if code == "NotImplemented":
-                    log("condition-unsupported", key=key, reason="the S3 server does not support If-None-Match")
-                    self._put(key, content)
-                elif code not in ("PreconditionFailed", "412"):
-                    raise
-                # An earlier attempt may have written this object before its response was lost, so compare the content.
-                elif self.get(key) != content:
-                    raise ObjectExists(
-                        f"S3 bucket {self.name} already contains {key} with different content. Another process is "
-                        "writing to this location. Wait for it to finish, then run this again."
-                    ) from error
+    def _put_if_absent(self, key: str, content: bytes) -> bool:
+        try:
+            self.put_with(key, content, IfNoneMatch="*")
+        except StepError as error:
+            if http_status(error) != 412:
+                raise
+            # An earlier attempt may have written this object before its response was lost, so compare the content.
+            return self.get(key) == content
+        return True
 
-        with_retries(f"write {self.full_key(key)}", self.name, attempt)
-
-    def _put(self, key: str, content: bytes, **condition: str) -> None:
+    def _put(self, key: str, content: bytes, **condition: str) -> Any:
         checksum = self.crc32_argument(content)
         response = self.client.put_object(
             Bucket=self.name, Key=self.full_key(key), Body=RequestBody(content), **self.write, **checksum, **condition
         )
         check_crc32(key, checksum, response)
+        return response
 
     def crc32_argument(self, content: bytes) -> dict[str, str]:
         """Return the CRC-32 argument for a write request, or an empty dict if checksums are disabled."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -102,8 +103,11 @@ def translate_errors(action: str, bucket: str) -> Iterator[None]:
         if code in _RETRYABLE or status in _RETRYABLE_STATUS or (code.isdigit() and int(code) in _RETRYABLE_STATUS):
             raise Temporary(f"{prefix}{error}") from error
         error_class = ObjectUnreadable if code in _DENIED or code.startswith("KMS.") else StepError
+        hint = _HINTS.get(code, "Check the S3 server for the cause.")
+        if status in (400, 501) and re.search(r"x-amz-(sdk-)?checksum-", str(error), re.IGNORECASE):
+            hint = "The server rejects checksum headers. Set `s3-checksum` to none in the ConfigMap tiphys-settings."
         raise (ObjectArchived if code == "InvalidObjectState" else error_class)(
-            f"{prefix}{str(error).rstrip('.')}. {_HINTS.get(code, 'Check the S3 server for the cause.')}"
+            f"{prefix}{str(error).rstrip('.')}. {hint}"
         ) from error
     except (boto.NoCredentialsError, boto.PartialCredentialsError) as error:
         raise StepError(

@@ -236,15 +236,12 @@ def test_completion_is_not_repeated_if_only_its_response_was_lost(bucket: Bucket
     assert not again.hits and same(direct.get("x"), LARGE)
 
 
-def test_put_new_never_overwrites_different_content(bucket: Bucket, direct: Bucket, proxy: Proxy) -> None:
+def test_put_new_never_overwrites_different_content(bucket: Bucket, direct: Bucket) -> None:
     direct.put("x", b"theirs")
     with pytest.raises(ObjectExists, match="already contains x with different content"):
         bucket.put_new("x", b"ours")
     assert direct.get("x") == b"theirs"
     bucket.put_new("x", b"theirs")
-    proxy.meet(Fault("PUT", "/y", answer=(501, "NotImplemented")))
-    bucket.put_new("y", b"ours")
-    assert direct.get("y") == b"ours"
 
 
 WRONG: dict[str, tuple[dict[str, str], str]] = {

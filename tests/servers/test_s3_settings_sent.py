@@ -49,6 +49,9 @@ def test_every_write_has_the_configured_headers(checksum: str) -> None:
     }
     with recording_s3() as proxy:
         bucket = bucket_of({**PLAIN, "S3_ENDPOINT": proxy.url, **settings})
+        proxy.meet(Fault("PUT", "probe", skip=1, answer=(412, "PreconditionFailed")), *proxy.faults)
+        bucket.put_new("first", b"x")
+        proxy.meet(*proxy.faults)
         bucket.put("a", b"x")
         bucket.put_new("b", b"x")
         bucket.part_bytes = 10
