@@ -131,7 +131,7 @@ def _why_ignored(alert: Alert, cluster: Object | None, namespace: str) -> str:
     if alert.namespace != namespace:
         return f"the label namespace is not {namespace}"
     if cluster is None:
-        return "the labels pod and statefulset name no part of an InnoDBCluster"
+        return "the labels pod, statefulset and persistentvolumeclaim name no part of an InnoDBCluster"
     if alert.started is None or alert.started > datetime.now(UTC) + CLOCK_SKEW:
         return "startsAt is invalid or in the future"
     return why_excluded(cluster)

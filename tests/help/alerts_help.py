@@ -102,11 +102,7 @@ def server_pod(name: str, since: str) -> Object:
 
 @contextmanager
 def alertmanager(folder: Path, webhook_port: int, token: str) -> Iterator[Callable[[list[Object]], None]]:
-    """Run Alertmanager on loopback without clustering, and yield a function that posts alerts to it."""
-    try:
-        program = find_or_install("prometheus-alertmanager")
-    except ProgramUnavailable as error:
-        pytest.skip(str(error))
+    """Run an Alertmanager that sends every alert to the gateway. See `alertmanager_with`."""
     webhook = {
         "url": f"http://127.0.0.1:{webhook_port}/alertmanager",
         "http_config": {"authorization": {"credentials": token}},
@@ -116,6 +112,17 @@ def alertmanager(folder: Path, webhook_port: int, token: str) -> Iterator[Callab
         "route": {"receiver": "tiphys", "group_by": ["namespace"], **times},
         "receivers": [{"name": "tiphys", "webhook_configs": [webhook]}],
     }
+    with alertmanager_with(folder, config) as post:
+        yield post
+
+
+@contextmanager
+def alertmanager_with(folder: Path, config: Object) -> Iterator[Callable[[list[Object]], None]]:
+    """Run Alertmanager on loopback without clustering, and yield a function that posts alerts to it."""
+    try:
+        program = find_or_install("prometheus-alertmanager")
+    except ProgramUnavailable as error:
+        pytest.skip(str(error))
     (folder / "alertmanager.yml").write_text(json.dumps(config))
     address = f"127.0.0.1:{free_port()}"
     options = [f"--config.file={folder}/alertmanager.yml", f"--storage.path={folder}/alertmanager"]

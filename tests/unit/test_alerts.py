@@ -42,6 +42,20 @@ def test_payload_without_a_firing_alert_for_a_pod_starts_nothing(alerts):
     assert run_for_payload(payload(*alerts)) is None
 
 
+@pytest.mark.parametrize(
+    ("labels", "pod"),
+    [
+        ({"persistentvolumeclaim": "datadir-db-1-0"}, "db-1-0"),
+        ({"persistentvolumeclaim": "datadir-db-0", "pod": "kube-state-metrics-0"}, "db-0"),
+        ({"persistentvolumeclaim": "other", "pod": "db-0"}, "db-0"),
+    ],
+)
+def test_alert_for_a_data_volume_counts_for_its_pod(labels, pod):
+    (entry,) = reduced(payload(alert("KubePersistentVolumeFillingUp", **labels)))
+    assert entry.pod == pod
+    assert run_for_payload(payload(alert(persistentvolumeclaim="other-db-0"))) is None
+
+
 def test_body_that_is_not_an_alert_payload_is_refused_with_the_reason():
     with pytest.raises(EventRefused, match="expected the webhook payload of Alertmanager or Grafana"):
         run_for_payload({"cluster": "db"})
