@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -28,6 +29,7 @@ class Controller:
 
     def __init__(self, namespace: str) -> None:
         self.namespace = namespace
+        self.target_cluster = ""
         self._values: dict[tuple[str, int], dict[int, float]] = {}
         self._restarts: list[int] = []
 
@@ -54,6 +56,9 @@ class Controller:
             for at in range(0, min(stop, end + 1), STEP):
                 earlier = [time for time in changes if time <= at]
                 samples.append(str(changes[max(earlier)]) if earlier else "_")
+            if self.target_cluster:  # Prometheus renames a metric's label if the target has a label of the same name.
+                selector = re.sub(r"\bcluster=", "exported_cluster=", selector)
+                selector = selector.replace("{", f'{{cluster="{self.target_cluster}",namespace="argo",')
             series.append({"series": selector, "values": " ".join([*samples, *(["stale"] if stop <= end else [])])})
         return series
 

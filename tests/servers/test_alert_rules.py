@@ -7,6 +7,7 @@ firing when it ends, so it also tests that no other rule fires.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
@@ -16,7 +17,7 @@ from promtool_help import DAY, END, HOUR, MINUTE, Controller, Promtool, promtool
 
 from steps.check_cluster.cluster_metrics import cluster_metrics
 from steps.health.backup_status import backup_status, judge_backups
-from tiphys.monitoring.dashboard import PANELS
+from tiphys.monitoring.dashboard import PANELS, dashboard
 from workflows.metrics import METRICS
 
 __all__ = ["promtool"]
@@ -204,7 +205,9 @@ def assert_alerts(promtool: Promtool, histories: list[History], end: int = END, 
     expected = {name: [] for name in rules}
     for history in histories:
         for name, summary, labels in history.firing:
-            all_labels = {**labels, **rules[name]["labels"], "cluster_namespace": history.namespace}
+            all_labels = {**labels, "severity": rules[name]["labels"]["severity"]}
+            all_labels |= dict.fromkeys(("cluster_namespace", "namespace"), history.namespace)
+            all_labels |= {"mysql_cluster": labels["cluster"]} if "cluster" in labels else {}
             annotations = {**rules[name]["annotations"], "summary": summary}
             expected[name].append({"exp_labels": all_labels, "exp_annotations": annotations})
     cases = [{"eval_time": f"{end}s", "alertname": name, "exp_alerts": alerts} for name, alerts in expected.items()]
@@ -220,9 +223,27 @@ def test_promtool_accepts_the_rules(promtool: Promtool) -> None:
     assert f"SUCCESS: {len(rules)} rules found" in promtool.run("check", "rules", "--lint-fatal", file)
 
 
+def scraped(histories, target_cluster: str) -> list[History]:
+    histories = list(histories)
+    for history in histories:
+        history.target_cluster = target_cluster
+    return histories
+
+
+@pytest.mark.parametrize("target_cluster", ["", "gke"])
 @pytest.mark.parametrize("group", GROUPS)
-def test_exactly_the_expected_alerts_fire(promtool: Promtool, group) -> None:
-    assert_alerts(promtool, list(group()))
+def test_exactly_the_expected_alerts_fire(promtool: Promtool, group, target_cluster) -> None:
+    assert_alerts(promtool, scraped(group(), target_cluster))
+
+
+def test_alerts_stay_distinct_if_the_evaluator_overwrites_cluster(promtool: Promtool) -> None:
+    history = History("team").hourly(**in_bucket(END - HOUR))
+    history.hourly(cluster="a", **in_bucket(HOUR)).hourly(cluster="b", **in_bucket(HOUR))
+    rule = rendered_rules()["TiphysBackupTooOld"]
+    rule["labels"]["cluster"] = "gke"
+    expected = [{"labels": f'{{mysql_cluster="{name}"}}', "value": 1} for name in "ab"]
+    query = {"expr": "count by (mysql_cluster) (ALERTS)", "eval_time": f"{END}s", "exp_samples": expected}
+    promtool.test([rule], scraped([history], "gke"), END, {"promql_expr_test": [query]})
 
 
 def test_every_rule_fires_in_some_history() -> None:
@@ -262,7 +283,35 @@ def test_backup_alerts_fire_exactly_if_the_check_has_a_finding(promtool: Promtoo
     promtool.test(rules, histories, END, {"promql_expr_test": [{**query, "exp_samples": expected}]})
 
 
-def test_dashboard_queries_are_valid_and_select_the_chosen_namespace(promtool: Promtool) -> None:
+@pytest.mark.parametrize("target_cluster", ["", "gke"])
+def test_dashboard_offers_and_selects_clusters(promtool: Promtool, target_cluster) -> None:
+    history = History("team").kit(**in_bucket(HOUR)).hourly(cluster="shop-2", critical=2, **in_bucket(HOUR))
+    for cluster, runs in (("shop", 3), ("shop-2", 5)):
+        history.set(HOUR, "runs_total", runs, cluster=cluster, runbook="backup", phase="Failed")
+        history.set(HOUR, "backup_bytes", 1, cluster=cluster)
+    variable = json.loads(dashboard())["templating"]["list"][-1]
+    assert re.search(variable["regex"].strip("/"), '{cluster_namespace="team", cluster="shop"} 1')[1] == "shop"
+    queries = {panel.title: panel.queries[0][0] for panel in PANELS}
+    expected = {
+        f"count by (cluster) {variable['definition'].removeprefix('query_result')}": {"shop": 1, "shop-2": 1},
+        f"sum by (cluster) ({queries['Failed runs in this time range']})": {"shop": 3},
+        f"sum by (cluster) ({queries['Size of a full backup']})": {"shop": 1},
+        f"sum by (cluster) ({queries['Findings of the checks']})": {"shop": 0},
+        f"sum by (cluster) ({queries['Age of the newest usable backup']})": {"shop": 5 * HOUR},
+    }
+    cases = [
+        {
+            "expr": query.replace("$namespace", ".*").replace("$cluster", "(shop|gke)").replace("$__range", "1d"),
+            "eval_time": f"{END}s",
+            "exp_samples": [{"labels": f'{{cluster="{name}"}}', "value": value} for name, value in values.items()],
+        }
+        for query, values in expected.items()
+    ]
+    promtool.test([], scraped([history], target_cluster), END, {"promql_expr_test": cases})
+
+
+@pytest.mark.parametrize("target_cluster", ["", "gke"])
+def test_dashboard_queries_are_valid_and_select_the_chosen_namespace(promtool: Promtool, target_cluster) -> None:
     def filled(query: str) -> str:
         return query.replace("$namespace", "chosen").replace("$cluster", ".*").replace("$__range", "1d")
 
@@ -284,4 +333,5 @@ def test_dashboard_queries_are_valid_and_select_the_chosen_namespace(promtool: P
     cases += [
         {"expr": f"sum({queries[key]})", "exp_samples": [{"labels": "{}", "value": n}]} for key, n in sums.items()
     ]
+    scraped([chosen, other], target_cluster)
     promtool.test([], [chosen, other], END, {"promql_expr_test": [{**case, "eval_time": f"{END}s"} for case in cases]})

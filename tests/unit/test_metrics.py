@@ -18,7 +18,7 @@ from tiphys.rendering import built
 from workflows.metrics import PREFIX
 from workflows.released_help import RELEASED_HELP
 
-NAME = re.compile(rf"{PREFIX}(tiphys_\w+)(?:\{{(.*?)\}})?(?=[\s\[)]|$)")
+NAME = re.compile(rf"{PREFIX}(tiphys_\w+)(?:\{{(.*?)\}})?(?=[\s\[),]|$)")
 RESULT = re.compile(r"outputs\?\.parameters\?\.\['([\w-]+)'\]")
 PARAMETER = re.compile(r"workflow\.parameters\.([\w-]+)")
 
@@ -143,7 +143,7 @@ def test_dashboard_shows_exactly_the_emitted_metrics() -> None:
             assert set(re.findall(r"\{\{(\w+)\}\}", target["legendFormat"])) <= labels()[name]
     assert any(legends)
     for variable in parsed["templating"]["list"][1:]:
-        assert variable["definition"].split(", ")[1].rstrip(")") in labels()["tiphys_runs_total"]
+        assert "tiphys_runs_total" in queried_labels([variable["definition"]])
 
 
 def test_dashboard_counts_the_first_run_of_a_series() -> None:
@@ -155,7 +155,7 @@ def test_dashboard_counts_the_first_run_of_a_series() -> None:
         selector = re.escape(re.findall(r"increase\((\S+\{.*?\})\[\$__range\]\)", each)[0])
         first = rf"\(min_over_time\({selector}\[\$__range\]\) unless {selector} offset \$__range\)"
         grown = rf"round\(increase\({selector}\[\$__range\]\)\)"
-        assert re.search(rf"\(\({grown} \+ {first}\) or {first} or {grown}\)$", each), each
+        assert re.search(rf"\(\({grown} \+ {first}\) or {first} or {grown}, ", each), each
 
 
 def test_alerts_use_only_emitted_metrics_and_labels() -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 from steps.health.backup_limit import BACKUP_DUE_HOURS
 from tiphys.monitoring.checks import existing, last_check, missing_backups, reported, stale_backups
-from tiphys.monitoring.queries import KEPT, by_namespace, latest, most, schedule_age, series
+from tiphys.monitoring.queries import KEPT, by_namespace, latest, most, schedule_age, series, with_cluster
 
 PAGE = "../examples/prometheus-rule.yaml"
 """Path of the generated PrometheusRule file, relative to manifests/base."""
@@ -17,6 +17,8 @@ _CRITICAL = '="critical"'
 _FAILED = '!="Succeeded"'
 _SCHEDULES = "tiphys_schedule_timestamp_seconds"
 _VERIFIED = "tiphys_verdict_timestamp_seconds"
+_TARGET = {"namespace": "{{ $labels.cluster_namespace }}", "mysql_cluster": "{{ $labels.cluster }}"}
+"""Labels for routing. `mysql_cluster` keeps alerts distinct if the rule evaluator overwrites `cluster`, as on GKE."""
 
 
 @dataclass(frozen=True)
@@ -64,7 +66,8 @@ def _failed_recently(name: str, by: str, **matchers: str) -> str:
     The query uses a timestamp metric instead of a counter. `increase` ignores a counter's first value, so it would miss
     the first failure, including the first one after a controller restart.
     """
-    return f"time() - max by ({by}) (last_over_time({series(name, phase=_FAILED, **matchers)}[1h])) < {_HOUR}"
+    failures = with_cluster(f"last_over_time({series(name, phase=_FAILED, **matchers)}[1h])")
+    return f"time() - max by ({by}) ({failures}) < {_HOUR}"
 
 
 ALERTS = (
@@ -221,7 +224,7 @@ def rule() -> dict[str, Any]:
             "alert": alert.name,
             "expr": alert.expression,
             "for": alert.lasts,
-            "labels": {"severity": alert.severity},
+            "labels": {"severity": alert.severity, **_TARGET},
             "annotations": {"summary": alert.summary, "description": alert.action},
         }
         for alert in ALERTS

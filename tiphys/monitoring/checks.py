@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from steps.check_cluster.cluster_metrics import NO_BACKUP
 from steps.health.backup_limit import BACKUP_DUE_HOURS
-from tiphys.monitoring.queries import CLUSTER, KEPT, by_namespace, latest, most, series
+from tiphys.monitoring.queries import CLUSTER, KEPT, by_namespace, latest, most, series, with_cluster
 
 RECENT = "1d"
 """Lookback window for the result of a health check.
@@ -43,8 +43,9 @@ def reported(selector: str, *labels: str) -> str:
     Each controller pod exports its own series, so there are several series after a restart. The query uses the series
     of the pod that recorded the cluster's latest check.
     """
-    newest = f"topk by ({_KEYS}) (1, {_recent(series(_SEEN))})"
-    return most(f"{selector} or ({_recent(selector)} and ignoring (severity) {newest})", *labels)
+    newest = f"topk by ({_KEYS}) (1, {with_cluster(_recent(series(_SEEN)))})"
+    earlier = f"{with_cluster(_recent(selector))} and ignoring (severity) {newest}"
+    return most(f"{with_cluster(selector)} or ({earlier})", *labels)
 
 
 def backup_limit(**matchers: str) -> str:

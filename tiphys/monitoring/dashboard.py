@@ -8,18 +8,31 @@ from dataclasses import dataclass
 from typing import Any
 
 from tiphys.monitoring.checks import backup_age, backup_limit, existing, last_check, reported
-from tiphys.monitoring.queries import KEPT, added, by_namespace, latest, most, schedule_age, series
+from tiphys.monitoring.queries import KEPT, added, by_namespace, latest, most, schedule_age, series, with_cluster
 
 PAGE = "../grafana/tiphys.json"
 """Path of the generated Grafana dashboard, relative to manifests/base."""
 
-_SELECTED = {"cluster_namespace": '=~"$namespace"', "cluster": '=~"$cluster"'}
+_NAMESPACE = {"cluster_namespace": '=~"$namespace"'}
 _SOURCE = {"type": "prometheus", "uid": "${datasource}"}
 _RUN = ("runbook", "fault")
 
 
 def _series(name: str, **matchers: str) -> str:
-    return series(name, **_SELECTED, **matchers)
+    return series(name, **_NAMESPACE, **matchers)
+
+
+def _chosen(expression: str) -> str:
+    """Return the series of `expression` that belong to the clusters selected in the dashboard.
+
+    A selector cannot do this, because the cluster's name may be in `cluster` or in `exported_cluster`.
+    """
+    marked = f'label_replace({expression}, "chosen", "yes", "cluster", "$cluster")'
+    return f'max without (chosen) ({marked} and on (chosen) label_replace(vector(1), "chosen", "yes", "", ""))'
+
+
+def _gauge(name: str, *labels: str) -> str:
+    return _chosen(most(_series(name), *labels))
 
 
 @dataclass(frozen=True)
@@ -47,26 +60,25 @@ class Panel:
 
 
 def _of_namespace(name: str) -> str:
-    return by_namespace(series(name, cluster_namespace=_SELECTED["cluster_namespace"]))
+    return by_namespace(_series(name))
 
 
 def _since(name: str) -> str:
-    return f"time() - {latest(_series(name))}"
+    return f"time() - {_chosen(latest(_series(name)))}"
 
 
 def _added(name: str, by: str, **matchers: str) -> str:
-    return f"sum by ({by}) ({added(_series(name, **matchers), '$__range')})"
+    return f"sum by ({by}) ({_chosen(with_cluster(added(_series(name, **matchers), '$__range')))})"
 
 
 def _checked(name: str, *labels: str) -> str:
-    return existing(reported(_series(name), *labels))
+    return _chosen(existing(reported(_series(name), *labels)))
 
 
-_NAMESPACE = {"cluster_namespace": _SELECTED["cluster_namespace"]}
 _REAPED = series("tiphys_schedule_timestamp_seconds", **_NAMESPACE, runbook='="reap"', phase='="Succeeded"')
-_FAILURES = latest(_series("tiphys_run_timestamp_seconds", phase='!="Succeeded"'), "runbook")
+_FAILURES = _chosen(latest(_series("tiphys_run_timestamp_seconds", phase='!="Succeeded"'), "runbook"))
 _NO_BACKUP = f"{reported(_series('tiphys_cluster_backup_timestamp_seconds'))} == 0"
-_VERDICTS = latest(_series("tiphys_verdict_timestamp_seconds"), *_RUN, "verdict")
+_VERDICTS = _chosen(latest(_series("tiphys_verdict_timestamp_seconds"), *_RUN, "verdict"))
 
 PANELS = (
     Panel(
@@ -80,7 +92,7 @@ PANELS = (
     Panel(
         "Lost writes",
         "stat",
-        [(most(_series("tiphys_lost_writes"), *_RUN), "{{cluster}} {{runbook}} {{fault}}")],
+        [(_gauge("tiphys_lost_writes", *_RUN), "{{cluster}} {{runbook}} {{fault}}")],
         width=8,
         about="Acknowledged writes that were lost in the last run of each runbook and fault.",
         limit=1,
@@ -88,7 +100,7 @@ PANELS = (
     Panel(
         "Write downtime by fault",
         "timeseries",
-        [(most(_series("tiphys_write_downtime_seconds"), *_RUN), "{{cluster}} {{runbook}} {{fault}}")],
+        [(_gauge("tiphys_write_downtime_seconds", *_RUN), "{{cluster}} {{runbook}} {{fault}}")],
         "s",
         about="The longest time without an acknowledged write (RTO). INVALID and ABORTED drills are excluded.",
     ),
@@ -101,8 +113,8 @@ PANELS = (
         "Age of the newest usable backup",
         "timeseries",
         [
-            (existing(backup_age(**_SELECTED)), "{{cluster}}"),
-            (by_namespace(existing(backup_limit(**_SELECTED))), "{{cluster_namespace}} limit"),
+            (_chosen(existing(backup_age(**_NAMESPACE))), "{{cluster}}"),
+            (by_namespace(_chosen(existing(backup_limit(**_NAMESPACE)))), "{{cluster_namespace}} limit"),
         ],
         "s",
         about="The period of writes that would be lost if only the backup survived (RPO).",
@@ -121,25 +133,25 @@ PANELS = (
         "Verified: time to restore (RTO), writes at risk (RPO)",
         "timeseries",
         [
-            (most(_series("tiphys_backup_rto_seconds")), "{{cluster}} RTO"),
-            (most(_series("tiphys_backup_rpo_seconds")), "{{cluster}} RPO"),
+            (_gauge("tiphys_backup_rto_seconds"), "{{cluster}} RTO"),
+            (_gauge("tiphys_backup_rpo_seconds"), "{{cluster}} RPO"),
         ],
         "s",
     ),
     Panel(
         "Duration of a full backup",
         "timeseries",
-        [(most(_series("tiphys_backup_duration_seconds")), "{{cluster}}")],
+        [(_gauge("tiphys_backup_duration_seconds"), "{{cluster}}")],
         "s",
         6,
     ),
-    Panel("Size of a full backup", "timeseries", [(most(_series("tiphys_backup_bytes")), "{{cluster}}")], "bytes", 6),
+    Panel("Size of a full backup", "timeseries", [(_gauge("tiphys_backup_bytes"), "{{cluster}}")], "bytes", 6),
     Panel(
         "Lag of binlog archives",
         "timeseries",
         [
             (_of_namespace("tiphys_binlog_lag_seconds"), "{{cluster_namespace}} largest lag"),
-            (schedule_age(cluster_namespace=_SELECTED["cluster_namespace"]), "{{cluster_namespace}} since last check"),
+            (schedule_age(**_NAMESPACE), "{{cluster_namespace}} since last check"),
         ],
         "s",
         about="Covers all clusters in the namespace. Updated every minute, or every 30 minutes if no cluster archives.",
@@ -177,8 +189,8 @@ PANELS = (
         "Game days",
         "timeseries",
         [
-            (most(_series("tiphys_game_day_score")), "{{cluster}} score"),
-            (most(_series("tiphys_game_day_regressions")), "{{cluster}} regressions"),
+            (_gauge("tiphys_game_day_score"), "{{cluster}} score"),
+            (_gauge("tiphys_game_day_regressions"), "{{cluster}} regressions"),
         ],
         width=8,
     ),
@@ -270,8 +282,8 @@ def _source() -> dict[str, Any]:
 def _choice(name: str, label: str) -> dict[str, Any]:
     # Fill the drop-down list from the health check's metric as well as from the run counter.
     # The run counter alone would miss a cluster that is checked hourly but has never been the target of a run.
-    names = "|".join(map(series, ("tiphys_runs_total", "tiphys_cluster_seen_timestamp_seconds")))
-    query = f'label_values({{__name__=~"{names}"}}, {label})'
+    names = map(series, ("tiphys_runs_total", "tiphys_cluster_seen_timestamp_seconds"))
+    query = f"query_result({most(' or '.join(f'last_over_time({each}[$__range])' for each in names))})"
     return {
         "name": name,
         "label": name.capitalize(),
@@ -279,6 +291,7 @@ def _choice(name: str, label: str) -> dict[str, Any]:
         "datasource": _SOURCE,
         "query": {"query": query, "refId": name},
         "definition": query,
+        "regex": f'/\\b{label}="([^"]+)"/',
         "refresh": 2,
         "sort": 1,
         "multi": True,

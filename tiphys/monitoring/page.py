@@ -23,6 +23,10 @@ then creates a Service on port 8080, which serves the metrics over plain HTTP.
 Configure Prometheus to scrape that Service. Every metric has the label `cluster_namespace`, and none has a run's name.
 A metric without the label `cluster` covers a whole namespace. The `tiphys_binlog_*` metrics are updated every minute.
 
+If the scrape job has its own label `cluster`, as in GKE's managed Prometheus, the metrics' label becomes
+`exported_cluster`. The alerts and the dashboard accept both names. They do not distinguish Kubernetes clusters, so
+evaluate the rules separately for each one. On GKE, put them in a ClusterRules object.
+
 The hourly check (`check-all-clusters-once`) sets the same `tiphys_cluster_*` series as `check-cluster`, for every
 cluster and in one pod, even if it fails on critical findings. A [declared cluster](fleet.md#declared-clusters) that
 does not exist has one critical finding.
@@ -71,6 +75,9 @@ been tested in a running Grafana.
 `manifests/examples/prometheus-rule.yaml` contains these alerts for the Prometheus Operator. Add the labels that your
 Prometheus uses to select rules. The tests run every rule through `promtool`, with data that fires it and data that does
 not.
+
+For routing, every alert has the label `namespace`. An alert about one cluster has its name in `cluster` and in
+`mysql_cluster`. Use the latter if your monitoring system sets `cluster` itself.
 """
 
 _AFTER_ALERTS = """\

@@ -33,12 +33,20 @@ def series(name: str, **matchers: str) -> str:
     return f"{metrics[0].seen_as}{{{selector}}}" if selector else metrics[0].seen_as
 
 
+def with_cluster(expression: str) -> str:
+    """Return `expression` with the MySQL cluster's name in the label `cluster`.
+
+    If the scrape target has its own label `cluster`, Prometheus renames the metric's label to `exported_cluster`.
+    """
+    return f'label_replace({expression}, "cluster", "$1", "exported_cluster", "(.+)")'
+
+
 def most(expression: str, *labels: str) -> str:
     """Aggregate an expression with `max` by cluster and `labels`.
 
     This merges the duplicate series that exist briefly while Argo's controller pod is being replaced.
     """
-    return f"max by ({', '.join((*CLUSTER, *labels))}) ({expression})"
+    return f"max by ({', '.join((*CLUSTER, *labels))}) ({with_cluster(expression)})"
 
 
 def by_namespace(expression: str) -> str:
