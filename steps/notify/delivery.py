@@ -17,6 +17,7 @@ from steps import polling
 from steps.log import log
 from steps.notify import state as stored
 from steps.notify.message import Message
+from steps.notify.network import applied
 from steps.notify.rules import Rules
 from steps.notify.senders import NotSent, sender_for
 from steps.notify.settings import Destination, Settings
@@ -77,7 +78,8 @@ def notify(kube: Kube, settings: Settings, now: datetime, evaluate: Callable[[Ru
     if not claimed:
         return
     work = {each: [item for item in claimed if each.id in item.waiting] for each in settings.destinations}
-    outcomes = send({each: [item.message for item in items] for each, items in work.items() if items})
+    with applied(settings.network):
+        outcomes = send({each: [item.message for item in items] for each, items in work.items() if items})
     delivered = {(work[o.destination][index].id, o.destination.id) for o in outcomes for index in list(o.sent)}
 
     def record(state: State) -> None:

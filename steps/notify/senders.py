@@ -16,9 +16,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from steps.notify.message import ATTENTION, INFORMATION, MAX_FIELD, PROBLEM, RECOVERY, Message
+from steps.notify.settings import CA_KEY, NO_PROXY_KEY, PROXY_KEY
 
 if TYPE_CHECKING:
-    from apprise import NotifyBase
+    from apprise import NotifyBase, NotifyLogEntry
 
 TIMEOUT = 8.0
 """Timeout of an HTTP request that does not go through Apprise, in seconds."""
@@ -33,6 +34,15 @@ _MENTION = re.compile(r"(?<=@)(?=(?:everyone|here|channel|all|room)\b)|(?<=<)(?=
 
 Escaping is not enough, because Apprise and chat services recognize mentions even in escaped text.
 """
+
+_CAUSES = {
+    r"(Hostname|IP address) mismatch": "the TLS certificate is for another host name",
+    r"certificate (has expired|is not yet valid)": "the TLS certificate has expired or is not yet valid",
+    r"CERTIFICATE_VERIFY_FAILED": f"the TLS certificate is not signed by a trusted CA; add the CA to {CA_KEY}",
+    r"SSLError|\[SSL": "the TLS handshake failed",
+    r"ProxyError|[Pp]roxy URL|SOCKS": f"no connection through the proxy; check {PROXY_KEY} and {NO_PROXY_KEY}",
+}
+"""Patterns in the text of a library's exception, and the cause to report for each. The first match counts."""
 
 _LOADING = threading.Lock()
 
@@ -64,11 +74,16 @@ class Apprise:
     def __init__(self, url: str) -> None:
         logger = logging.getLogger("apprise")
         logger.propagate = False
+        logger.setLevel(logging.DEBUG)  # Apprise logs the cause of a connection error only at this level.
         with _LOADING:
             import apprise
 
             asset = apprise.AppriseAsset(app_id="Tiphys", app_desc="Tiphys", async_mode=False)
             plugin = apprise.Apprise.instantiate(url, asset=asset)
+            scheme = url.partition("://")[0].lower()
+            if plugin is None and scheme in (known := apprise.NotificationManager()) and not known[scheme].enabled:
+                service = known[scheme].service_name
+                raise NotSent(f"{service} is not supported, because the step image lacks its library; use a webhook")
         if plugin is None:
             raise NotSent("not a valid Apprise URL")
         self._plugin: NotifyBase = plugin
@@ -79,7 +94,7 @@ class Apprise:
     def send(self, message: Message) -> None:
         if message.silent:
             return
-        notes: list[str] = []
+        notes: list[NotifyLogEntry] = []
         try:
             result = self._client.notify(
                 self._body(message),
@@ -87,13 +102,18 @@ class Apprise:
                 notify_type=message.level,
                 # Declare the body as plain text. Otherwise Apprise sends it unescaped, as if it were Markdown or HTML.
                 body_format="text",
-                log_callback=lambda entry, _plugin: notes.append(entry.message),
+                log_callback=lambda entry, _plugin: notes.append(entry),
+                log_level=logging.DEBUG,
             )
         except Exception as error:
             raise NotSent(f"Apprise failed with {type(error).__name__}") from None
         if not result:
-            status = re.search(r"\berror=([1-5]\d\d)\b", " ".join(notes))
-            raise NotSent(f"HTTP status {status[1]}" if status else "no connection, or the message was rejected")
+            # Skip the other debug entries, because they quote the message, which may describe a similar error.
+            errors = (note.message for note in notes if note.level != "DEBUG" or "Exception:" in note.message[:40])
+            text = " ".join(errors)
+            if status := re.search(r"\berror=([1-5]\d\d)\b", text):
+                raise NotSent(f"HTTP status {status[1]}")
+            raise NotSent(_cause(text, "no connection, or the message was rejected"))
 
     def _body(self, message: Message) -> str:
         """Return the message body, with its free text shortened to fit the service's size limit.
@@ -164,6 +184,11 @@ def request(method: str, url: str, document: dict[str, Any] | None = None) -> No
         with requests.request(method, url, json=document, timeout=TIMEOUT, stream=True) as response:
             status = response.status_code
     except (requests.RequestException, ValueError) as error:
-        raise NotSent("not a valid HTTP URL" if isinstance(error, ValueError) else "no connection") from None
+        default = "not a valid HTTP URL" if isinstance(error, ValueError) else "no connection"
+        raise NotSent(_cause(str(error), default)) from None
     if not 200 <= status <= 299:
         raise NotSent(f"HTTP status {status}")
+
+
+def _cause(error: str, default: str) -> str:
+    return next((cause for pattern, cause in _CAUSES.items() if re.search(pattern, error)), default)

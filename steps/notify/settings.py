@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 NOTIFY_SECRET = "tiphys-notify"
 SETTINGS = "tiphys-settings"
 URLS_KEY, HEARTBEAT_KEY = "urls", "heartbeat-url"
+CA_KEY, PROXY_KEY, NO_PROXY_KEY = "ca-bundle", "proxy-url", "no-proxy"
 UI_SETTING, SUCCESSES_SETTING = "argo-ui-url", "notify-successes"
 RENAMED = f"secrets.tiphys.dev/{NOTIFY_SECRET}"
 """Annotation that overrides the name of the notification Secret. Helm sets it on the ConfigMap tiphys-settings."""
@@ -36,6 +37,21 @@ class Destination:
 
 
 @dataclass(frozen=True)
+class Network:
+    """How to reach the destinations.
+
+    Attributes:
+        ca_bundle: CA certificates in PEM format, which are trusted in addition to the public CAs.
+        proxy: URL of an HTTP proxy. It may contain a password.
+        no_proxy: Comma-separated hosts, domains and networks that bypass the proxy.
+    """
+
+    ca_bundle: str = field(default="", repr=False)
+    proxy: str = field(default="", repr=False)
+    no_proxy: str = ""
+
+
+@dataclass(frozen=True)
 class Settings:
     """The notification settings of a namespace.
 
@@ -52,6 +68,7 @@ class Settings:
     heartbeat: str = field(default="", repr=False)
     ui: str = ""
     successes: frozenset[str] = frozenset()
+    network: Network = Network()
 
 
 def read_settings(kube: Kube) -> Settings:
@@ -77,7 +94,18 @@ def parse(secret: Object | None, values: dict[str, str], name: str = NOTIFY_SECR
         heartbeat=next((url for _, url in _lines(secret, HEARTBEAT_KEY)), ""),
         ui=f"https://{ui}" if ui and "://" not in ui else ui,
         successes=frozenset("on" if word in ("true", "yes", "all") else word for word in successes),
+        network=Network(
+            _text(secret, CA_KEY).strip(),
+            next((url if "://" in url else f"http://{url}" for _, url in _lines(secret, PROXY_KEY)), ""),
+            ",".join(host for _, line in _lines(secret, NO_PROXY_KEY) for host in re.findall(r"[^\s,]+", line)),
+        ),
     )
+
+
+def _text(secret: Object, key: str) -> str:
+    raw = base64.b64decode((secret.get("data") or {}).get(key) or "")
+    # Also accept UTF-16, which Windows PowerShell uses when it writes files.
+    return raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", errors="replace")
 
 
 def _lines(secret: Object, key: str) -> list[tuple[int, str]]:
@@ -85,11 +113,8 @@ def _lines(secret: Object, key: str) -> list[tuple[int, str]]:
 
     Blank lines, comments, quotes and YAML list markers are ignored.
     """
-    raw = base64.b64decode((secret.get("data") or {}).get(key) or "")
-    # Also accept UTF-16, which Windows PowerShell uses when it writes files.
-    text = raw.decode("utf-16" if raw[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", errors="replace")
     found = []
-    for number, written in enumerate(text.splitlines(), 1):
+    for number, written in enumerate(_text(secret, key).splitlines(), 1):
         line = written.strip().removeprefix("- ").strip()
         quoted = _QUOTED.fullmatch(line)
         # Treat "#" as a comment only at the start of a word, because a Slack URL can contain "#channel".

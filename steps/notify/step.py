@@ -53,6 +53,7 @@ def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
     from steps.kube.client import connect
     from steps.notify import delivery, senders, state
     from steps.notify.message import INFORMATION
+    from steps.notify.network import applied
     from steps.notify.run import Run
     from steps.notify.settings import HEARTBEAT_KEY, URLS_KEY, read_settings
     from steps.notify.wording import Wording
@@ -73,12 +74,14 @@ def notify_test(namespace: str, workflow: str) -> NotifyTestOutputs:
         "test message",
         "This destination receives the notifications of Tiphys.",
     )
-    outcomes = delivery.send({destination: [message] for destination in settings.destinations})
+    with applied(settings.network):
+        outcomes = delivery.send({destination: [message] for destination in settings.destinations})
     results = {f"line {o.destination.line}{f' ({o.service})' if o.service else ''}": o.problem for o in outcomes}
     if settings.heartbeat:
         results[HEARTBEAT_KEY] = ""
         try:
-            senders.request("GET", settings.heartbeat)
+            with applied(settings.network):
+                senders.request("GET", settings.heartbeat)
         except senders.NotSent as error:
             results[HEARTBEAT_KEY] = str(error)
     lines = [f"failed  {name}: {problem}" if problem else f"sent    {name}" for name, problem in results.items()]

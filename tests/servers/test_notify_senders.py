@@ -21,7 +21,10 @@ TEXT = "<!channel> <@U123> <at>boss</at> *bold* _x_ [here](http://example.com) <
 MESSAGE = Message("failed/demo/backup", "failure", "Tiphys: backup failed", "It failed.", "2026-11-21T12:00:00Z", "db")
 MESSAGE = replace(MESSAGE, cluster="demo", why=TEXT, run="https://argo.example.com/workflows/db/backup-1")
 SLACK = "https://hooks.slack.com/services/T00000000/B00000000/XXXXXXXXXXXXXXXXXXXXXXXX"
-TEAMS = "workflows://teams.invalid:443/0123456789abcdef0123456789abcdef/signature"
+TEAMS = (
+    "https://example.environment.api.powerplatform.com:443/powerautomate/automations/direct/workflows/0123456789abcdef"
+    "/triggers/manual/paths/invoke?api-version=1&sp=%2Ftriggers%2Fmanual%2Frun&sv=1.0&sig=Ab-c_D"
+)
 
 
 @pytest.fixture
@@ -29,7 +32,7 @@ def sent(monkeypatch):
     documents = []
 
     def send(_adapter, request, **_options):
-        documents.append(json.loads(request.body))
+        documents.append({**json.loads(request.body), "posted-to": request.url})
         response = requests.Response()
         response.status_code, response.raw = 200, io.BytesIO(b"ok")
         return response
@@ -54,6 +57,7 @@ def test_slack_gets_escaped_text_without_markup(sent):
 def test_teams_gets_markdown_that_renders_as_the_text_and_keeps_the_link(sent):
     sender_for(TEAMS).send(replace(MESSAGE, why=TEXT + " long." * 300, advice="Do *this*. " * 90))
     (payload,) = sent
+    assert payload["posted-to"] == TEAMS
     card = payload["attachments"][0]["content"]
     assert "entities" not in card["msteams"]
     tokens = MarkdownIt().parseInline(card["body"][-1]["text"])[0].children
@@ -88,6 +92,12 @@ def test_email_shows_the_text_unchanged(options):
         assert "&lt;b&gt;html&lt;/b&gt;" in html and "<b>" not in html
     else:
         assert mail.get_content_type() == "text/plain" and TEXT in mail.get_content()
+
+
+@pytest.mark.parametrize(("url", "service"), [("mqtts://host/topic", "MQTT"), ("XMPP://user:pw@host", "XMPP")])
+def test_service_without_its_library_is_named(url, service):
+    with pytest.raises(NotSent, match=f"^{service}.* is not supported, because the step image lacks its library"):
+        sender_for(url)
 
 
 def test_json_gets_the_text_unchanged():
