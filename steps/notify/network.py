@@ -64,7 +64,7 @@ def _with_public_cas(private: str) -> bytes:
     """Return the public CAs followed by `private`, or no bytes if `private` is empty or invalid."""
     if not private:
         return b""
-    import certifi
+    from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
     pem = private.encode("ascii", errors="ignore")
     try:
@@ -73,4 +73,4 @@ def _with_public_cas(private: str) -> bytes:
         # A damaged file would also stop the destinations that have a public certificate.
         log("warning-given", message=f"{CA_KEY} in the notification Secret is ignored, because it is not valid PEM.")
         return b""
-    return Path(os.environ.get("REQUESTS_CA_BUNDLE") or certifi.where()).read_bytes() + b"\n" + pem + b"\n"
+    return Path(os.environ.get("REQUESTS_CA_BUNDLE") or DEFAULT_CA_BUNDLE_PATH).read_bytes() + b"\n" + pem + b"\n"

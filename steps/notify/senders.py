@@ -77,12 +77,13 @@ class Apprise:
         logger.setLevel(logging.DEBUG)  # Apprise logs the cause of a connection error only at this level.
         with _LOADING:
             import apprise
+            from apprise.plugins import N_MGR
 
             asset = apprise.AppriseAsset(app_id="Tiphys", app_desc="Tiphys", async_mode=False)
             plugin = apprise.Apprise.instantiate(url, asset=asset)
             scheme = url.partition("://")[0].lower()
-            if plugin is None and scheme in (known := apprise.NotificationManager()) and not known[scheme].enabled:
-                service = known[scheme].service_name
+            if plugin is None and scheme in N_MGR and not N_MGR[scheme].enabled:
+                service = N_MGR[scheme].service_name
                 raise NotSent(f"{service} is not supported, because the step image lacks its library; use a webhook")
         if plugin is None:
             raise NotSent("not a valid Apprise URL")
