@@ -13,60 +13,76 @@ spec:
           annotations:
             description: Check the recent `backup` runs and `tiphys backups list`, then create a backup with `tiphys submit backup`.
             summary: The newest usable backup of {{ $labels.cluster }} started {{ $value | humanizeDuration }} ago.
-          expr: ((time() - ((max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d])) and max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d]) + last_over_time(argo_workflows_tiphys_backup_duration_seconds[1d])) > max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]))) or max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_timestamp_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > 0 or (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[30d])) unless max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_timestamp_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d])
-            and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) == 0))) > (max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_max_age_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_max_age_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > 0) or (time() - max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[30d])) > 108000 unless max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])) unless on (cluster_namespace) max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[1d])))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]))
-            < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          expr: ((time() - ((max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)")) and max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d]) + last_over_time(argo_workflows_tiphys_backup_duration_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)")) > max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)"))) or max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_backup_timestamp_seconds, "cluster", "$1", "exported_cluster", "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]),
+            "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) > 0 or (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) unless max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_backup_timestamp_seconds, "cluster", "$1", "exported_cluster", "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) == 0))) > (max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_backup_max_age_seconds, "cluster", "$1", "exported_cluster",
+            "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_backup_max_age_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) > 0) or (time() - max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) > 108000 unless max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)")) unless on (cluster_namespace) max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[1d])))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]),
+            "cluster", "$1", "exported_cluster", "(.+)")) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "10m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysNeverBackedUp
           annotations:
             description: Create a backup with `tiphys submit backup`, and check the recent `nightly-backup` and `backup` runs.
             summary: '{{ $labels.cluster }} was created {{ $value | humanizeDuration }} ago and has no usable backup.'
-          expr: (time() - max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_created_timestamp_seconds or (last_over_time(argo_workflows_tiphys_cluster_created_timestamp_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > (max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_max_age_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_max_age_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > 0) and max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_backup_timestamp_seconds or (last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) == 0 unless (max by (cluster_namespace,
-            cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d])) and max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d]) + last_over_time(argo_workflows_tiphys_backup_duration_seconds[1d])) > max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          expr: (time() - max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_created_timestamp_seconds, "cluster", "$1", "exported_cluster", "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_created_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) > (max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_backup_max_age_seconds, "cluster", "$1", "exported_cluster", "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_backup_max_age_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]),
+            "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) > 0) and max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_backup_timestamp_seconds, "cluster", "$1", "exported_cluster", "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_backup_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) == 0 unless (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)")) and max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_backup_timestamp_seconds[1d]) + last_over_time(argo_workflows_tiphys_backup_duration_seconds[1d]),
+            "cluster", "$1", "exported_cluster", "(.+)")) > max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)")))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "10m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysVerificationFailed
           annotations:
             description: Read the run's report.html. Then create a new backup and verify it.
             summary: The last conclusive backup verification for {{ $labels.cluster }} has the verdict FAIL.
-          expr: (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="FAIL"}[30d])) unless (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="PASS"}[30d])) > max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="FAIL"}[30d])))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          expr: (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="FAIL"}[30d]), "cluster", "$1", "exported_cluster", "(.+)")) unless (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="PASS"}[30d]), "cluster", "$1", "exported_cluster", "(.+)")) > max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_verdict_timestamp_seconds{runbook="verify-backup", verdict="FAIL"}[30d]), "cluster", "$1", "exported_cluster", "(.+)")))) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "0m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysBackupNotVerified
           annotations:
             description: Check the recent `verify-backup` runs for this cluster.
             summary: No backup of {{ $labels.cluster }} has passed a full verification for {{ $value | humanizeDuration }}.
-          expr: (time() - max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_backup_verified_timestamp_seconds[30d])) > 691200) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          expr: (time() - max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_backup_verified_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) > 691200) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "1h"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: warning
         - alert: TiphysLostWrites
           annotations:
             description: Read the run's report, which lists the missing rows and the affected members.
             summary: '{{ $labels.runbook }} ({{ $labels.fault }}) on {{ $labels.cluster }} lost {{ $value }} acknowledged writes.'
-          expr: (max by (cluster_namespace, cluster, runbook, fault) (argo_workflows_tiphys_lost_writes) > 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          expr: (max by (cluster_namespace, cluster, runbook, fault) (label_replace(argo_workflows_tiphys_lost_writes, "cluster", "$1", "exported_cluster", "(.+)")) > 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "0m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysClusterCritical
           annotations:
             description: Read the run's report. Each finding explains the problem and how to fix it.
             summary: check-cluster has {{ $value }} critical findings on {{ $labels.cluster }}.
-          expr: (max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_findings{severity="critical"} or (last_over_time(argo_workflows_tiphys_cluster_findings{severity="critical"}[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) > 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          expr: (max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_findings{severity="critical"}, "cluster", "$1", "exported_cluster", "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_findings{severity="critical"}[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) > 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "0m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysClusterNotChecked
           annotations:
             description: Run `check-cluster` on this cluster to see the cause.
             summary: The hourly check cannot examine {{ $labels.cluster }}, so its health is unknown.
-          expr: (max by (cluster_namespace, cluster) (argo_workflows_tiphys_cluster_checked or (last_over_time(argo_workflows_tiphys_cluster_checked[1d]) and ignoring (severity) topk by (cluster_namespace, cluster) (1, last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d])))) == 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d])) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
+          expr: (max by (cluster_namespace, cluster) (label_replace(label_replace(argo_workflows_tiphys_cluster_checked, "cluster", "$1", "exported_cluster", "(.+)") or (label_replace(last_over_time(argo_workflows_tiphys_cluster_checked[1d]), "cluster", "$1", "exported_cluster", "(.+)") and ignoring (severity) topk by (cluster_namespace, cluster) (1, label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[1d]), "cluster", "$1", "exported_cluster", "(.+)"))), "cluster", "$1", "exported_cluster", "(.+)")) == 0) unless on (cluster_namespace, cluster) (max by (cluster_namespace, cluster) (label_replace(last_over_time(argo_workflows_tiphys_cluster_seen_timestamp_seconds[30d]), "cluster", "$1", "exported_cluster", "(.+)")) < on (cluster_namespace) group_left () max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "90m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: warning
         - alert: TiphysCheckNotReporting
           annotations:
@@ -75,6 +91,8 @@ spec:
           expr: time() - max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])) > 3600 or ((max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds[30d]))) unless max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d])))
           for: "90m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: warning
         - alert: TiphysReapFailing
           annotations:
@@ -83,22 +101,28 @@ spec:
           expr: time() - max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds{runbook="reap", phase="Succeeded"}[30d])) > 600 or ((max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds[30d])) or max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_check_timestamp_seconds[30d]))) unless max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds{runbook="reap", phase="Succeeded"}[30d])))
           for: "10m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysRunFailed
           annotations:
             description: Find the run with `tiphys runs`, and read its log with `tiphys logs`.
             summary: '{{ $labels.runbook }} on {{ $labels.cluster }} failed {{ $value | humanizeDuration }} ago.'
-          expr: time() - max by (cluster_namespace, cluster, runbook) (last_over_time(argo_workflows_tiphys_run_timestamp_seconds{phase!="Succeeded"}[1h])) < 3600
+          expr: time() - max by (cluster_namespace, cluster, runbook) (label_replace(last_over_time(argo_workflows_tiphys_run_timestamp_seconds{phase!="Succeeded"}[1h]), "cluster", "$1", "exported_cluster", "(.+)")) < 3600
           for: "0m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: warning
         - alert: TiphysScheduleFailed
           annotations:
             description: Find the schedule's run with `tiphys runs`. Its message names the clusters and the cause.
             summary: The schedule of {{ $labels.runbook }} in {{ $labels.cluster_namespace }} failed.
-          expr: time() - max by (cluster_namespace, runbook) (last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds{phase!="Succeeded", runbook!="reap"}[1h])) < 3600
+          expr: time() - max by (cluster_namespace, runbook) (label_replace(last_over_time(argo_workflows_tiphys_schedule_timestamp_seconds{phase!="Succeeded", runbook!="reap"}[1h]), "cluster", "$1", "exported_cluster", "(.+)")) < 3600
           for: "0m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: warning
         - alert: TiphysBinlogArchiveStale
           annotations:
@@ -107,6 +131,8 @@ spec:
           expr: max by (cluster_namespace) (argo_workflows_tiphys_binlog_stale_archives) > 0
           for: "10m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysBinlogGap
           annotations:
@@ -115,6 +141,8 @@ spec:
           expr: max by (cluster_namespace) (argo_workflows_tiphys_binlog_gaps) > 0
           for: "0m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysBinlogFork
           annotations:
@@ -123,6 +151,8 @@ spec:
           expr: max by (cluster_namespace) (argo_workflows_tiphys_binlog_forks) > 0
           for: "0m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: critical
         - alert: TiphysBinlogArchiveWithoutBackup
           annotations:
@@ -131,6 +161,8 @@ spec:
           expr: max by (cluster_namespace) (argo_workflows_tiphys_binlog_archives_without_backup) > 0
           for: "1h"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: warning
         - alert: TiphysBinlogScheduleFailing
           annotations:
@@ -139,4 +171,6 @@ spec:
           expr: (time() - max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_binlog_schedule_timestamp_seconds[30d])) > 900 and max by (cluster_namespace) (argo_workflows_tiphys_binlog_clusters) > 0) or time() - max by (cluster_namespace) (last_over_time(argo_workflows_tiphys_binlog_schedule_timestamp_seconds[30d])) > 4500
           for: "0m"
           labels:
+            mysql_cluster: '{{ $labels.cluster }}'
+            namespace: '{{ $labels.cluster_namespace }}'
             severity: warning

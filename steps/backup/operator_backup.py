@@ -28,6 +28,7 @@ from steps.log import log
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.mysql.topology import Topology
 from steps.s3.bucket import Bucket, ObjectNotFound
+from steps.s3.default_encryption import require_default_encryption
 from steps.s3.settings import Settings
 
 
@@ -78,8 +79,9 @@ def back_up_by_operator(
             "method=tiphys, or remove the Secret if S3 server-side encryption is sufficient."
         )
     settings = mysqlbackup.operator_s3_settings(environment)
-    if settings.write:
-        log("s3-settings-ignored", settings=sorted(settings.write), meaning="the bucket's defaults apply instead")
+    require_default_encryption(bucket)
+    if "StorageClass" in settings.write:
+        log("s3-settings-ignored", settings=["StorageClass"], meaning="the bucket's defaults apply instead")
     options = mysqlbackup.dump_options(include, exclude, parallel)
     if topology.primary is None or not topology.primary.address:
         raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")

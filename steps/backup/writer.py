@@ -59,7 +59,7 @@ class BackupWriter:
             ObjectExists: Another backup has already created the file. That backup's files are not changed.
         """
         content = f"-- {secrets.token_hex(16)}\n".encode()
-        self.bucket.put_new(self.prefix + name, content)
+        self.bucket.put_new(self.prefix + name, content, placeholder=True)
         self._record(name, File(len(content), hashlib.sha256(content).hexdigest()))
 
     def mark(self, key: str, content: bytes) -> None:

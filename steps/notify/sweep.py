@@ -17,6 +17,7 @@ from steps.errors import StepError
 from steps.log import log
 from steps.notify import delivery, senders
 from steps.notify import state as stored
+from steps.notify.network import applied
 from steps.notify.run import NOTIFY, TRIGGER_LABEL, Run, valid_name
 from steps.notify.settings import Settings, read_settings
 
@@ -67,7 +68,8 @@ def sweeping(kube: Kube) -> Iterator[Callable[[list[Object]], None]]:
         thread.join(FINISH_SECONDS)
     if succeeded and succeeded[0].heartbeat:
         try:
-            senders.request("GET", succeeded[0].heartbeat)
+            with applied(succeeded[0].network):
+                senders.request("GET", succeeded[0].heartbeat)
             log("heartbeat-sent")
         except senders.NotSent as error:
             log("heartbeat-failed", why=str(error))

@@ -21,6 +21,7 @@ from steps.notify.network import applied
 from steps.notify.senders import NotSent, sender_for
 from steps.notify.settings import Network
 from steps.notify.step import notify_test
+from steps.reap.step import reap
 
 MESSAGE = Message("key", "failure", "Title", "CERTIFICATE_VERIFY_FAILED error=404", "2026-11-21T12:00:00Z", "db")
 
@@ -124,3 +125,13 @@ def test_secret_selects_the_proxy_and_its_exceptions(own_api, capsys):
             notify_test.function("tiphys", "t")
     results = raised.value.outputs.results
     assert results.count("no connection through the proxy") == 2 and "s3cr3t" not in results + capsys.readouterr().err
+
+
+def test_reap_sends_its_heartbeat_through_the_proxy(own_api):
+    with own_api.connect() as kube, receiving() as proxy, receiving() as direct:
+        kube.create("configmaps", {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "tiphys-drills"}})
+        content = secret("", direct.url("/beat", "http"))
+        content["data"]["proxy-url"] = base64.b64encode(proxy.url("", "http").encode()).decode()
+        kube.create("secrets", content)
+        reap.function("tiphys")
+    assert [path for path, _ in proxy.accepted] == [direct.url("/beat", "http")] and not direct.accepted

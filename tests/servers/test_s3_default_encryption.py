@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from s3_faults import Fault, bucket_of
 
+from steps.backup.operator_backup import back_up_by_operator
 from steps.errors import BadParameters
 from steps.s3.bucket import Bucket
 from steps.s3.default_encryption import require_default_encryption
@@ -50,3 +51,10 @@ def test_policy_that_requires_the_headers_is_refused(faulty):
     with pytest.raises(BadParameters, match="denies such uploads"):
         require_default_encryption(bucket)
     bucket.close()
+
+
+def test_operator_backup_is_refused_before_it_contacts_the_cluster(own_moto_bucket):
+    environment = {"S3_BUCKET": own_moto_bucket.name, "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
+    bucket = configured(own_moto_bucket, KMS, AES)
+    with pytest.raises(BadParameters, match="requires aws:kms ours"):
+        back_up_by_operator(None, None, None, bucket, environment, include=(), exclude=(), parallel=1)

@@ -18,7 +18,7 @@ spec:
       transform:
         script: |
           -- Reduces a payload of Alertmanager or Grafana to the parameters of dispatch-alerts (see steps/alerts/payload.py).
-          -- The result has no `body` if no alert is firing for a pod or StatefulSet.
+          -- The result has no `body` if no alert is firing for a pod, a StatefulSet or a data volume.
 
           -- The value appears twice in the pod's template, which Argo passes in a variable of at most 128 KiB.
           local BUDGET = 48 * 1024
@@ -42,6 +42,8 @@ spec:
             if type(alert) == "table" and alert.status == "firing" and type(alert.labels) == "table" then
               local labels = alert.labels
               local namespace, pod, set = field(labels.namespace, 64), field(labels.pod, 64), field(labels.statefulset, 64)
+              -- The claim of a server is named after its pod. The label `pod` of such an alert may name the exporter's pod.
+              pod = field(labels.persistentvolumeclaim, 72):match("^datadir%-(.+%-%d+)$") or pod
               if namespace ~= "" and pod .. set ~= "" then
                 local target = namespace .. "," .. pod .. "," .. set
                 local key = target .. "," .. field(labels.alertname, 200)
