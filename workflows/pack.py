@@ -72,7 +72,8 @@ PART_OF = {"app.kubernetes.io/part-of": "tiphys"}
 """Label that is set on every template and step pod. The tiphys-steps NetworkPolicy uses it to select pods."""
 
 _SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-_PROTECTED = {_SAFE_TO_EVICT: "false", "karpenter.sh/do-not-disrupt": "true"}
+PROTECTED = {_SAFE_TO_EVICT: "false", "karpenter.sh/do-not-disrupt": "true"}
+"""Annotations that keep autoscalers from evicting a step's pod."""
 # The cluster autoscaler does not evict a pod with an emptyDir volume unless it is annotated as `safe-to-evict`.
 _EVICTABLE = {_SAFE_TO_EVICT: "true"}
 
@@ -129,7 +130,7 @@ def container(
     return Container(
         name=name,
         labels=dict(PART_OF),
-        annotations=dict(_EVICTABLE if evictable else _PROTECTED),
+        annotations=(_EVICTABLE if evictable else PROTECTED) | sizes.annotation_of(size),
         image=image,
         command=list(program) or ["step", name],
         args=arguments,

@@ -1,7 +1,7 @@
 """Security contexts for Tiphys pods, which are stricter than the restricted Pod Security Standard.
 
-Argo adds `init` and `wait` containers to each pod, with a security context from the controller's configuration. Tiphys
-does not manage the controller, so the templates patch these containers.
+Argo adds `init` and `wait` containers to each pod, with a security context and resources from the controller's
+configuration. Tiphys does not manage the controller, so the templates patch these containers.
 """
 
 from __future__ import annotations
@@ -46,9 +46,12 @@ CONFINED: dict[str, Any] = {
     "security_context": POD,
     "pod_spec_patch": json.dumps(
         {
-            "initContainers": [{"name": "init", "securityContext": _ARGO}],
-            "containers": [{"name": "wait", "securityContext": _ARGO}],
-        }
+            "initContainers": [{"name": "init", "securityContext": _ARGO, "resources": sizes.EXECUTOR}],
+            "containers": [{"name": "wait", "securityContext": _ARGO, "resources": sizes.EXECUTOR}],
+        },
+        # Format the text as Helm's `toJson` does, so that the chart and the installer write the same patch.
+        sort_keys=True,
+        separators=(",", ":"),
     ),
     "volumes": [Volume(name=SCRATCH_VOLUME, empty_dir=EmptyDirVolumeSource())],
 }

@@ -1,7 +1,9 @@
 """Resource requests and limits of the Tiphys containers. The measurements are in docs/install.md.
 
-Each memory request is the measured peak plus 32 MiB for Argo's executor, which runs in the step's container. There are
-no CPU limits, because throttling would distort time measurements even on an idle node.
+Each memory request is the measured peak plus 32 MiB for Argo's executor, which runs in the step's container.
+
+Every container has CPU and memory limits, because a ResourceQuota on limits rejects a pod without them. Python code
+uses one core at a time, so a CPU limit of 1 hardly slows a step. Steps that measure or compress get more.
 """
 
 from __future__ import annotations
@@ -10,12 +12,16 @@ from hera.workflows.models import Quantity, ResourceRequirements
 
 EXECUTOR_MIB = 32
 
+ANNOTATION = "tiphys.dev/size"
+"""Annotation of a step's template, with the key of `resources` in the chart's values that applies to the step."""
 
-def _size(cpu: str, memory: str, limit: str) -> ResourceRequirements:
+
+def _size(cpu: str, memory: str, limit: str, cpu_limit: str = "1") -> ResourceRequirements:
     def quantities(**values: str) -> dict[str, Quantity]:
         return {name: Quantity(root=value) for name, value in values.items()}
 
-    return ResourceRequirements(requests=quantities(cpu=cpu, memory=memory), limits=quantities(memory=limit))
+    limits = quantities(cpu=cpu_limit, memory=limit)
+    return ResourceRequirements(requests=quantities(cpu=cpu, memory=memory), limits=limits)
 
 
 STEP = _size("50m", "128Mi", "512Mi")
@@ -24,7 +30,7 @@ STEP = _size("50m", "128Mi", "512Mi")
 ATTEMPT_BYTES = 1200
 """Memory that the lost-write check needs for each attempted write (measured with 240,000 attempts)."""
 
-MEASURING = _size("250m", "192Mi", "2Gi")
+MEASURING = _size("250m", "192Mi", "2Gi", cpu_limit="2")
 """Resources for a step that measures outages.
 
 The step needs enough CPU, because its own pauses would be measured as server downtime. It also keeps every attempted
@@ -37,7 +43,7 @@ READING = _size("50m", "128Mi", "2Gi")
 RUN_KIB = 380
 """Memory that the `reap` step needs per Workflow, for its JSON text and parsed objects. Measured with a drill run."""
 
-MOVING = _size("250m", "320Mi", "2Gi")
+MOVING = _size("250m", "320Mi", "2Gi", cpu_limit="4")
 """Resources for a step that copies data.
 
 A backup uses up to its `memory` parameter, 256 MiB by default. With the maximum of 32 connections, it uses at most 1812
@@ -47,5 +53,16 @@ MiB (:mod:`steps.backup.memory`).
 ARCHIVING = _size("100m", "288Mi", "512Mi")
 """Resources for the binlog archiver, which stays below 256 MiB regardless of transaction size."""
 
-EVENTS = {"requests": {"cpu": "50m", "memory": "64Mi"}, "limits": {"memory": "256Mi"}}
-"""Resources for an EventSource or Sensor pod."""
+EVENTS = {"requests": {"cpu": "50m", "memory": "64Mi"}, "limits": {"cpu": "500m", "memory": "256Mi"}}
+"""Resources for an EventSource or Sensor pod. A Sensor uses all the CPU that it gets while the bus is down."""
+
+EXECUTOR = {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"cpu": "500m", "memory": "512Mi"}}
+"""Resources for Argo's `init` and `wait` containers, which download and upload artifacts."""
+
+STEP_SIZES = {"steps": STEP, "measuring": MEASURING, "reading": READING, "copying": MOVING, "archiver": ARCHIVING}
+"""The sizes of steps, by their key under `resources` in the chart's values."""
+
+
+def annotation_of(size: ResourceRequirements) -> dict[str, str]:
+    """Return the annotation that names a step's size. It is empty if a custom runbook has defined the size."""
+    return next(({ANNOTATION: name} for name, known in STEP_SIZES.items() if known == size), {})

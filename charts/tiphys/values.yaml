@@ -65,11 +65,39 @@ events:
   # Default: tiphys-webhook, or tiphys-NAMESPACE-webhook on a shared bus, where each team needs its own.
   existingSecret: ""
 
+# The bus that the chart creates if events.namespace is empty. To change these values later, see docs/helm.md.
+eventBus:
+  # 1, 3 or 5.
+  replicas: 1
+  persistence:
+    # Without a volume, all triggers stop when the bus's pod is replaced.
+    enabled: true
+    size: 2Gi
+    # Default: the cluster's default storage class.
+    storageClass: ""
+
 # Labels for every object and pod.
 commonLabels: {}
 
 # Tolerations for every pod.
 tolerations: []
+
+# Node selector for every pod.
+nodeSelector: {}
+
+# Changes to the requests and limits in docs/install.md. `none` removes one. The key `all` applies to every container.
+# The keys steps, measuring, reading, copying, archiver, executor, events, bus and busSidecars override it. For example:
+#   all:
+#     limits: {cpu: none}
+#   copying:
+#     requests: {cpu: 2, ephemeral-storage: 5Gi}
+resources: {}
+
+# Omit runAsUser, runAsGroup and fsGroup, so that OpenShift can assign them.
+omitRunAsUser: false
+
+# Omit the annotations that keep autoscalers from evicting steps. On GKE Autopilot, they request extended-duration pods.
+allowEviction: false
 
 serviceAccount:
   # Annotations for the ServiceAccounts that run steps, such as eks.amazonaws.com/role-arn.

@@ -1,5 +1,5 @@
-# Argo Events uses the bus named "default". This one has a single replica, so that it fits on one node. An overlay for
-# larger clusters sets replicas to 3 and removes streamConfig.
+# Argo Events uses the bus named "default". This one has a single replica, so that it fits on one node. The overlay
+# `production` has three.
 apiVersion: argoproj.io/v1alpha1
 kind: EventBus
 metadata:
@@ -17,6 +17,10 @@ spec:
     maxPayload: 4MB
     streamConfig: |
       replicas: 1
+    # Without a volume, the streams are lost with the pod, and running EventSources and Sensors do not recreate them.
+    persistence:
+      accessMode: ReadWriteOnce
+      volumeSize: 2Gi
     # The same security context as for step pods, which meets the restricted Pod Security level.
     securityContext:
       fsGroup: 65532
@@ -25,14 +29,14 @@ spec:
       runAsUser: 65532
       seccompProfile: {type: RuntimeDefault}
     containerTemplate:
-      resources: {requests: {cpu: 50m, memory: 64Mi}}
+      resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {cpu: "1", memory: 1Gi}}
       securityContext: &container
         allowPrivilegeEscalation: false
         capabilities: {drop: [ALL]}
         readOnlyRootFilesystem: true
         runAsNonRoot: true
     metricsContainerTemplate:
-      resources: &beside {requests: {cpu: 10m, memory: 32Mi}}
+      resources: &beside {requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 100m, memory: 128Mi}}
       securityContext: *container
     reloaderContainerTemplate:
       resources: *beside

@@ -23,6 +23,8 @@ data:
       insecure: false
       region: eu-central-1
       keyFormat: runs/{{workflow.name}}/{{pod.name}}
+      # With s3-server-side-encryption in tiphys-settings, add the following. Omit kmsKeyId for AES256.
+      # encryptionOptions: {enableEncryption: true, kmsKeyId: YOUR-KEY}
       accessKeySecret:
         name: tiphys-s3
         key: accessKey

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
 from apiserver_help import ApiServer
 from click.testing import CliRunner
+from overlay_help import copy_with_few_workflows
 
 from tiphys.cli import cli
+from tiphys.install import pack
 from tiphys.install.kube import Kube
 from tiphys.runs.api import Address, Cluster
 from tiphys.runs.errors import Forbidden
@@ -35,6 +38,13 @@ def connect(api: ApiServer, monkeypatch: pytest.MonkeyPatch, namespace: str) -> 
     kube = Kube(Cluster(Address(path, None, namespace)), namespace)
     kube.create(named("v1", "Namespace", namespace))
     return kube
+
+
+@pytest.fixture
+def small_pack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Limit the install to a few workflows, which makes it several times faster."""
+    folder = copy_with_few_workflows(tmp_path)
+    monkeypatch.setattr(pack, "folder", lambda: folder)
 
 
 def named(api_version: str, kind: str, name: str, **fields: Any) -> Object:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
 from steps.kube import declaration
+from tiphys.install.pod_values import REMOVE, SIZES
 
 Object = dict[str, Any]
 
@@ -21,6 +23,7 @@ _LABEL_VALUE = r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
 _KEY = rf"({_OBJECT_NAME}/)?{_LABEL_VALUE}"
 _PATH_PART = r"[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*"
 _REPOSITORY = rf"([A-Za-z0-9.-]+(:[0-9]+)?/)?{_PATH_PART}(/{_PATH_PART})*"
+_QUANTITY = r"([0-9]+(\.[0-9]+)?|\.[0-9]+)(m|k|[MGT]|[KMGT]i)?"
 
 _BOOLEAN = {"type": "boolean"}
 _STRING = {"type": "string"}
@@ -29,6 +32,14 @@ _SCALAR = {"type": ["string", "number", "boolean"]}
 
 Booleans and numbers are allowed because YAML parses an unquoted `on` or `8` as such.
 """
+_TYPES: dict[str, tuple[type, ...]] = {
+    "object": (dict,),
+    "array": (list,),
+    "string": (str,),
+    "boolean": (bool,),
+    "integer": (int,),
+    "number": (int, float),
+}
 _LABEL = _SCALAR | {"pattern": f"^({_LABEL_VALUE})?$"}
 _SETTING_RULES: dict[str, Object] = {
     # Argo reads `max-concurrent-runs` directly, and fails every run if the value is not an integer.
@@ -69,16 +80,7 @@ def values_schema(objects: list[Object]) -> Object:
         "nodePermissions": _fields(enabled=_BOOLEAN),
         "events": _fields(enabled=_BOOLEAN, namespace=_empty_or(_DNS_LABEL), existingSecret=_empty_or(_OBJECT_NAME)),
         "commonLabels": _map(_KEY, _LABEL),
-        "tolerations": {
-            "type": "array",
-            "items": _fields(
-                key=_STRING,
-                operator={"enum": ["Equal", "Exists"]},
-                value=_STRING,
-                effect={"enum": ["", "NoSchedule", "PreferNoSchedule", "NoExecute"]},
-                tolerationSeconds={"type": "integer"},
-            ),
-        },
+        **_pod_values(replicas={"enum": [1, 3, 5]}),
         "serviceAccount": _fields(annotations=_map(_KEY, _SCALAR)),
         # Allow `global` and `enabled`, which Helm passes to this chart if it is used as a subchart.
         "global": {"type": "object"},
@@ -90,6 +92,56 @@ def values_schema(objects: list[Object]) -> Object:
         values[name]["required"] = ["repository" if name == "image" else "existingSecret"]
     required = ["image", "s3", "backupKey", "artifactRepository", "argo", "nodePermissions", "events", "serviceAccount"]
     return {"$schema": "http://json-schema.org/draft-07/schema#", **_fields(**values), "required": required}
+
+
+def installer_schema() -> Object:
+    """Return the schema of the values that `tiphys install --values` accepts too."""
+    return _fields(**_pod_values())
+
+
+def _pod_values(**bus: Object) -> Object:
+    amount = {"type": ["string", "number"], "minimum": 0, "pattern": f"^({_QUANTITY}|{REMOVE})$"}
+    amounts = _fields(**dict.fromkeys(("cpu", "memory", "ephemeral-storage"), amount))
+    volume = _fields(enabled=_BOOLEAN, size=_matching("[1-9][0-9]*[MGT]i?"), storageClass=_empty_or(_OBJECT_NAME))
+    return {
+        "tolerations": {
+            "type": "array",
+            "items": _fields(
+                key=_STRING,
+                operator={"enum": ["Equal", "Exists"]},
+                value=_STRING,
+                effect={"enum": ["", "NoSchedule", "PreferNoSchedule", "NoExecute"]},
+                tolerationSeconds={"type": "integer"},
+            ),
+        },
+        "nodeSelector": _map(_KEY, _LABEL),
+        "resources": _fields(**dict.fromkeys(SIZES, _fields(requests=amounts, limits=amounts))),
+        "omitRunAsUser": _BOOLEAN,
+        "allowEviction": _BOOLEAN,
+        "eventBus": _fields(persistence=volume, **bus),
+    }
+
+
+def violations(value: Any, schema: Object, path: str = "") -> Iterator[str]:
+    """Yield a message for each part of `value` that violates `schema`. Only the keywords of `_pod_values` are known."""
+    types = schema.get("type", ["string"])
+    types = [types] if isinstance(types, str) else types
+    if not any(type(value) in _TYPES[name] for name in types):
+        yield f"{path or 'the file'} is {value!r}; expected {' or '.join(types)}"
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from violations(item, schema["items"], f"{path}[{index}]")
+    elif isinstance(value, dict):
+        known = schema.get("properties", {})
+        for key, item in value.items():
+            name = f"{path}.{key}".removeprefix(".")
+            yield from violations(key, schema.get("propertyNames", {}), f"a key of {path or 'the file'}")
+            if rule := known.get(key) or schema["additionalProperties"]:
+                yield from violations(item, rule, name)
+            else:
+                yield f"{name} is unknown; expected one of {', '.join(known)}"
+    elif value not in schema.get("enum", [value]) or not re.search(schema.get("pattern", ""), str(value)):
+        yield f"{path} cannot be {value!r}"
 
 
 def _declared_cluster() -> Object:

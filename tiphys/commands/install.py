@@ -12,6 +12,7 @@ from tiphys.commands.install_options import (
     installation_options,
     instance_option,
     parse_s3_options,
+    parse_values,
     part_options,
     refuse_other_options,
     s3_options,
@@ -75,6 +76,13 @@ WAITED_FOR = ("workflows-controller", "events-controller", "event-bus-version")
     default="",
     help="Image pull Secret for the step image, or `none` to remove it. [default: unchanged]",
 )
+@click.option(
+    "--values",
+    "values_file",
+    type=click.File("r"),
+    help="YAML file with the pods' resources, node selector, tolerations and more; see docs/install.md. It replaces "
+    "the values of earlier installs. [default: unchanged]",
+)
 @instance_option
 @s3_options
 @click.option("--force-conflicts", is_flag=True, help="Overwrite fields that are owned by other field managers.")
@@ -109,6 +117,7 @@ def install(
     node_permissions: bool | None = None,
     events_namespace: str = "",
     only_node_permissions: bool = False,
+    values_file: IO[str] | None = None,
 ) -> None:
     """Install Tiphys in a cluster, or upgrade it to this version.
 
@@ -116,7 +125,7 @@ def install(
     tools have set are not overwritten. Objects that only an older version needed are removed.
     The command is safe to run again.
     """
-    from tiphys.install import apply, bus, credentials, existing, order, pack, plan, ready, selection
+    from tiphys.install import apply, bus, credentials, existing, order, pack, plan, ready, report_encryption, selection
 
     refuse_local(kube)
     if only_node_permissions:
@@ -126,7 +135,14 @@ def install(
     started_at = time.monotonic()
     s3 = parse_s3_options(s3_bucket, s3_endpoint, s3_region, s3_ca, s3_keys)
     requested = pack.InstallOptions(
-        overlays, host, allow, repository, step_image=step_image, pull_secret=pull_secret, instance_id=instance_id
+        overlays,
+        host,
+        allow,
+        repository,
+        step_image=step_image,
+        pull_secret=pull_secret,
+        instance_id=instance_id,
+        values=parse_values(values_file),
     )
     found = existing.read(kube)
     _refuse_helm(kube, found)
@@ -142,6 +158,7 @@ def install(
     if not skip_checks:
         _check_cluster(kube, objects, s3, then_wait and not (dry_run or diff))
     credentials.refuse_others(kube, s3_secrets)
+    s3_secrets = report_encryption.follow_settings(kube, s3_secrets, found.settings)
 
     def compare() -> Plan:
         desired = sorted([*s3_secrets, *objects], key=order.sort_key)
@@ -164,11 +181,13 @@ def install(
     if checks_image and had_namespace:
         _check_image(kube, objects, "nothing was installed", ", or install now with --no-wait")
     failed_before = ready.failed_steps(kube)
-    if replacement:
+    if replacement and not replacement.stateful_set:
         bus.replace_bus(kube, replacement, seconds=timeout, report=_print_action)
         install_plan = compare()
     saved_options = {**options.remembered(), "version": loaded.version}
     is_new = apply.execute(kube, install_plan, saved_options, force=force_conflicts, report=_print_action)
+    if replacement and replacement.stateful_set:
+        bus.restart_bus(kube, replacement, seconds=timeout, report=_print_action)
     for change in install_plan.changes:
         for value in change.left:
             click.echo(f"kept an external change: {change.name} {value}")
@@ -269,6 +288,7 @@ def _check_cluster(kube: Kube, objects: list[dict[str, Any]], s3: S3 | None, the
     Raises:
         ToolError: The install would fail, or would wait for something that cannot become ready.
     """
+    from tiphys.install.bus import needs_default_class
     from tiphys.install.check_parts import repository
     from tiphys.install.doctor import examine
     from tiphys.install.findings import ERROR, OK
@@ -280,6 +300,13 @@ def _check_cluster(kube: Kube, objects: list[dict[str, Any]], s3: S3 | None, the
     blocking = [result for result in results if result.blocks]
     if then_wait:
         blocking += [result for result in results if result.level == ERROR and result.check in WAITED_FOR]
+        if needs_default_class(objects) and any(
+            each.check == "storage-class" and each.level == ERROR for each in results
+        ):
+            raise ToolError(
+                "nothing was installed, because the event bus needs a volume and there is no default storage class. "
+                "Mark a class as the default, or set eventBus.persistence.storageClass with --values"
+            )
     if blocking:
         hint = "" if any(result.blocks for result in blocking) else ", or install now with --no-wait"
         raise ToolError(

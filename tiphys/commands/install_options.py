@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 from collections.abc import Callable
@@ -96,6 +97,24 @@ instance_option = click.option(
     default="",
     help="Instance ID of the Argo Workflows controller, or `none` to remove it. [default: unchanged]",
 )
+
+
+def parse_values(file: IO[str] | None) -> str:
+    """Return the content of the file of `--values` as JSON, or "" if the option was omitted."""
+    import yaml
+
+    from tiphys.chart import schema
+
+    if file is None:
+        return ""
+    try:
+        values = yaml.safe_load(file)
+    except (yaml.YAMLError, UnicodeDecodeError) as error:
+        raise click.UsageError(f"--values {file.name} is not valid YAML: {error}") from error
+    values = {} if values is None else values
+    if problems := "".join(f"\n  {text}" for text in schema.violations(values, schema.installer_schema())):
+        raise click.UsageError(f"--values {file.name} is not valid (see docs/install.md#pods):{problems}")
+    return json.dumps(values, sort_keys=True)
 
 
 def s3_options(function: Callable[..., Any]) -> Callable[..., Any]:

@@ -1,8 +1,9 @@
-"""Replaces the EventBus if an install changes its volumes.
+"""Replaces the EventBus, or only its StatefulSet, if an install changes its volumes or replicas.
 
 Argo Events updates a bus's StatefulSet in place, but Kubernetes does not allow its volume claim templates to change.
 The bus's configuration would still be updated, and the bus would fail at its next start (Argo Events 1.9.11,
-pkg/reconciler/eventbus/installer/jetstream.go: createConfigMap, createStatefulSet).
+pkg/reconciler/eventbus/installer/jetstream.go: createConfigMap, createStatefulSet). Existing streams also keep
+their number of replicas.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from typing import Any
 
 from steps import polling
 from steps.health.storage import quantity
-from tiphys.install import applyset, remove
+from tiphys.install import applyset, existing, remove
 from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import Plan
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
@@ -22,32 +23,42 @@ Volume = tuple[str, str, int]
 """A bus volume, as (access mode, storage class, size in bytes). The default storage class is ""."""
 
 ARGO = "argoproj.io/v1alpha1"
+_POD_LABELS = {"EventSource": "eventsource-name", "Sensor": "sensor-name"}
 
 
 @dataclass(frozen=True)
 class Replacement:
-    """An EventBus that must be deleted before the new one is applied.
+    """An EventBus that cannot be changed in place.
 
     Attributes:
         bus: The existing EventBus.
         users: The Tiphys EventSources and Sensors, which are deleted too. Argo Events does not delete a bus that is in
             use, and running clients would not recreate their streams on the new bus.
+        stateful_set: The bus's StatefulSet, if it is enough to recreate that. `users` then includes the clients of
+            other teams. Nothing but their pods is deleted.
     """
 
     bus: Object
     users: list[Object]
+    stateful_set: Object | None = None
 
     def describe(self, would_be: str) -> str:
         """Return a warning that the event bus must be replaced and that queued events will be lost."""
+        if self.stateful_set:
+            return (
+                f"{display_name(self.bus)} {would_be} restarted to give it a volume, together with the pods of\n"
+                f"its {len(self.users)} EventSources and Sensors. Queued events are lost, and the webhook is\n"
+                "unavailable until the bus is up."
+            )
         return (
-            f"{display_name(self.bus)} {would_be} replaced, because the volumes of a running bus\n"
-            "cannot be changed. Queued events are lost, and the webhook is unavailable\n"
-            "until the new bus is up."
+            f"{display_name(self.bus)} {would_be} replaced, because the volumes and replicas of\n"
+            "a running bus cannot be changed. Queued events are lost, and the webhook is\n"
+            "unavailable until the new bus is up."
         )
 
 
 def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
-    """Return the EventBus that must be replaced because the install would change its volumes, or None.
+    """Return the EventBus that must be replaced because the install would change its volumes or replicas, or None.
 
     Raises:
         ToolError: EventSources or Sensors that do not belong to Tiphys also use the bus.
@@ -55,20 +66,23 @@ def find_replacement(kube: Kube, plan: Plan) -> Replacement | None:
     for change in plan.changes:
         if change.wanted["kind"] != "EventBus" or change.before is None or not change.after:
             continue
-        if not _volume_differs(kube, change.before, _requested_volume(change.after)):
+        same_replicas = _replicas(change.before) == _replicas(change.after)
+        if same_replicas and not _volume_differs(kube, change.before, _requested_volume(change.after)):
             continue
         name = change.wanted["metadata"]["name"]
         connected = [
             client
-            for kind in ("EventSource", "Sensor")
+            for kind in _POD_LABELS
             for client in kube.all(kube.resource(ARGO, kind))
             if (client["spec"].get("eventBusName") or "default") == name
         ]
+        if same_replicas and (stateful_set := _without_volumes(kube, name)):
+            return Replacement(change.before, connected, stateful_set)
         if others := [display_name(client) for client in connected if not applyset.is_member(client, kube.namespace)]:
             raise ToolError(
-                f"{change.name} must be replaced to change its volumes, but it is also used by {', '.join(others)}. "
-                "Argo Events does not delete a bus that is in use. Nothing was changed. Delete those objects, run "
-                "the install again, and then recreate them"
+                f"{change.name} must be replaced to change its volumes or replicas, but it is also used by "
+                f"{', '.join(others)}. Argo Events does not delete a bus that is in use. Nothing was changed. Delete "
+                "those objects, run the install again, and then recreate them"
             )
         return Replacement(change.before, connected)
     return None
@@ -82,6 +96,53 @@ def replace_bus(kube: Kube, replacement: Replacement, *, seconds: float, report:
     """
     deadline = polling.now() + seconds
     remove.delete_objects(kube, [replacement.bus, *replacement.users], deadline, report, retry_command="tiphys install")
+
+
+def restart_bus(kube: Kube, replacement: Replacement, *, seconds: float, report: remove.Report) -> None:
+    """Make Argo Events recreate the StatefulSet of an EventBus that was just applied, and restart the bus's clients.
+
+    Raises:
+        ToolError: The old pod of the bus still exists after `seconds`.
+    """
+    assert replacement.stateful_set
+    try:
+        deadline = polling.now() + seconds
+        remove.delete_objects(kube, [replacement.stateful_set], deadline, report, retry_command="tiphys install")
+    finally:
+        # Clients create their streams only at startup. Restart them even if the wait was interrupted, because the
+        # next install would find nothing left to do.
+        for client in replacement.users:
+            selector = f"{_POD_LABELS[client['kind']]}={client['metadata']['name']}"
+            for pod in kube.all(kube.resource("v1", "Pod"), selector):
+                kube.delete(pod)
+            report("restarted", display_name(client))
+
+
+def restart_commands(namespace: str) -> tuple[str, str]:
+    """Return the commands that do the work of `restart_bus` after an upgrade with Helm or Kustomize."""
+    return (
+        f"kubectl -n {namespace} delete statefulset eventbus-default-js --cascade=foreground",
+        f"kubectl -n {namespace} delete pod -l 'controller in (eventsource-controller,sensor-controller)'",
+    )
+
+
+def needs_default_class(objects: list[Object]) -> bool:
+    """Return whether `objects` include an EventBus whose volumes use the default storage class."""
+    volumes = [_requested_volume(item) for item in objects if item["kind"] == "EventBus"]
+    return any(volume and not volume[1] for volume in volumes)
+
+
+def _replicas(bus: Object) -> int:
+    return int((bus["spec"].get("jetstream") or {}).get("replicas", 3))
+
+
+def _without_volumes(kube: Kube, name: str) -> Object | None:
+    """Return the StatefulSet of the bus `name`, if it has no volumes and the user may restart it."""
+    live = existing.find(kube, "apps/v1", "StatefulSet", f"eventbus-{name}-js")
+    if live is None or live["spec"].get("volumeClaimTemplates"):
+        return None
+    needed = (("apps", "statefulsets"), ("", "pods"))
+    return live if all(kube.is_allowed("delete", *resource, kube.namespace) for resource in needed) else None
 
 
 def _volume_differs(kube: Kube, bus: Object, volume: Volume | None) -> bool:

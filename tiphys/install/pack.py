@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import tiphys
-from tiphys.install import applyset, artifacts, images, instance, kustomize, parts
+from tiphys.install import applyset, artifacts, images, instance, kustomize, parts, pod_values
 from tiphys.install.kube import Kube
 from tiphys.install.order import sort_key
 from tiphys.install.shared_bus import move_to_shared_bus
@@ -66,6 +66,7 @@ class InstallOptions:
         own_repository: Whether to store reports in the tiphys-artifacts repository instead of the namespace default.
         own_bus: Whether to include the EventBus. If not, an existing EventBus is used.
         own_namespace: Whether to include the Namespace.
+        values: The values for pods as JSON (:mod:`tiphys.install.pod_values`), or "".
 
     `node_permissions`, `suffixed` and the `own_*` flags are not saved. Each install derives them from the cluster.
     """
@@ -85,6 +86,7 @@ class InstallOptions:
     own_repository: bool = False
     own_bus: bool = True
     own_namespace: bool = True
+    values: str = ""
 
     def remembered(self) -> dict[str, str]:
         """Serialize the options as ConfigMap data, so that a later install can reuse them."""
@@ -97,6 +99,7 @@ class InstallOptions:
             "instance-id": self.instance_id,
             "events": "" if self.events else "off",
             "events-namespace": self.events_namespace,
+            "values": "" if self.values == "{}" else self.values,
         }
         return values | {key: value for key, value in optional.items() if value}
 
@@ -118,6 +121,7 @@ class InstallOptions:
             instance_id=data.get("instance-id", ""),
             events=data.get("events") != "off",
             events_namespace=data.get("events-namespace", ""),
+            values=data.get("values", ""),
         )
 
 
@@ -172,6 +176,8 @@ def load(options: InstallOptions, namespace: str) -> Pack:
             _set_repository(manifest, options.repository)
         if manifest["kind"] == "NetworkPolicy" and options.s3_port:
             _open_port(manifest, options.s3_port)
+    if options.values:
+        pod_values.apply(objects, json.loads(options.values))
     objects = images.adapt(objects, options.step_image, options.pull_secret)
     objects = instance.assign(objects, options.instance_id)
     objects = stagger(objects, namespace)

@@ -97,6 +97,7 @@ def _merged(requested: InstallOptions, saved: InstallOptions) -> InstallOptions:
         step_image=requested.step_image or saved.step_image,
         pull_secret="" if requested.pull_secret == images.NONE else requested.pull_secret or saved.pull_secret,
         instance_id=instance.choose(requested.instance_id, saved.instance_id),
+        values=requested.values or saved.values,
     )
 
 

@@ -1,7 +1,7 @@
 {{- /* Refuses the values that need more explanation than values.schema.json can give. */}}
 {{- define "tiphys.checkValues" }}
   {{- if hasKey (.Values.settings | default dict) "drills" }}
-    {{- fail (printf `settings.drills is not allowed, because every upgrade or sync would reset the kill switch. Remove it. To stop drills, run: kubectl -n %s patch configmap tiphys-settings -p '{"data":{"drills":"off"}}'` .Release.Namespace) }}
+    {{- fail (printf `settings.drills is not allowed, because every upgrade or sync would reset the kill switch. Remove it. To stop drills, run: kubectl -n %s patch configmap tiphys-settings -p '{"data":{"drills":"off"}}' --field-manager=tiphys-admin` .Release.Namespace) }}
   {{- end }}
   {{- range $key, $_ := .Values.commonLabels }}
     {{- if regexMatch `^(app\.kubernetes\.io/(part-of|managed-by)$|tiphys\.dev/|workflows\.argoproj\.io/)` $key }}

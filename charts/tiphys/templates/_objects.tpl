@@ -20,6 +20,7 @@
   {{- if eq $kind "WorkflowTemplate" }}
     {{- include "tiphys.instance" (list .root .object) }}
     {{- include "tiphys.pods" (list $values .object.spec "podMetadata") }}
+    {{- include "tiphys.steps" (list $values .object.spec) }}
     {{- /* Without a bucket, Argo uses its default repository. See tiphys/install/artifacts.py. */}}
     {{- if and $values.artifactRepository.bucket (hasKey .object.metadata.labels "tiphys.dev/artifacts") }}
       {{- $_ := set .object.spec "artifactRepositoryRef" (dict "configMap" "tiphys-artifacts" "key" "default") }}
@@ -30,10 +31,10 @@
     {{- include "tiphys.add" (list .object.metadata "annotations" (dict "argocd.argoproj.io/sync-wave" "1")) }}
   {{- else if eq $kind "EventBus" }}
     {{- include "tiphys.pods" (list $values .object.spec.jetstream "metadata") }}
-  {{- else if eq $kind "EventSource" }}
+    {{- include "tiphys.bus" (list $values .object.spec.jetstream) }}
+  {{- else if has $kind (list "EventSource" "Sensor") }}
     {{- include "tiphys.pods" (list $values .object.spec.template "metadata") }}
-  {{- else if eq $kind "Sensor" }}
-    {{- include "tiphys.pods" (list $values .object.spec.template "metadata") }}
+    {{- include "tiphys.resources" (list $values .object.spec.template.container "events") }}
     {{- range .object.spec.triggers }}
       {{- $resource := dig "template" "k8s" "source" "resource" (dict) . }}
       {{- if eq (get $resource "kind") "Workflow" }}
@@ -53,19 +54,6 @@
   {{- with (first .).Values.argo.instanceID }}
     {{- $label := dict "workflows.argoproj.io/controller-instanceid" . }}
     {{- include "tiphys.add" (list $object.metadata "labels" $label) }}
-  {{- end }}
-{{- end }}
-
-{{- /* Adds tolerations and labels to a pod template. Arguments: the values, the template and its metadata's key. */}}
-{{- define "tiphys.pods" }}
-  {{- $spec := index . 1 }}
-  {{- $key := index . 2 }}
-  {{- with (first .).tolerations }}
-    {{- $_ := set $spec "tolerations" (concat ($spec.tolerations | default list) .) }}
-  {{- end }}
-  {{- with (first .).commonLabels }}
-    {{- $_ := set $spec $key (get $spec $key | default dict) }}
-    {{- include "tiphys.add" (list (get $spec $key) "labels" .) }}
   {{- end }}
 {{- end }}
 

@@ -21,6 +21,15 @@
 {{- if .useCABundle }}
   {{- $_ := set $s3 "caSecret" (dict "name" $secret "key" "caBundle") }}
 {{- end }}
+{{- $settings := $.Values.settings | default dict }}
+{{- $encryption := get $settings "s3-server-side-encryption" | toString | trim }}
+{{- $key := get $settings "s3-kms-key-id" | include "tiphys.string" | trim }}
+{{- $key = $key | default (ternary "alias/aws/s3" "" (contains ".amazonaws.com" $url.host)) }}
+{{- if eq $encryption "AES256" }}
+  {{- $_ := set $s3 "encryptionOptions" (dict "enableEncryption" true) }}
+{{- else if and (hasPrefix "aws:kms" $encryption) $key }}
+  {{- $_ := set $s3 "encryptionOptions" (dict "enableEncryption" true "kmsKeyId" $key) }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

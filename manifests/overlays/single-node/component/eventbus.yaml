@@ -1,4 +1,4 @@
-# One replica that keeps events in memory. Undelivered events are lost if its pod is lost.
+# One replica with a volume. The webhook answers with an error while its pod is being replaced.
 apiVersion: argoproj.io/v1alpha1
 kind: EventBus
 metadata:

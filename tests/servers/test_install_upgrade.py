@@ -1,0 +1,114 @@
+"""Tests of installs that change an existing event bus or artifact repository."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import yaml
+from apiserver_help import ApiServer
+from install_help import ARGO, Object, connect, install, named, small_pack, tiphys
+
+from tiphys.install import bus, doctor
+from tiphys.install.findings import ERROR, Finding
+from tiphys.install.kube import Kube
+
+__all__ = ["small_pack"]
+
+STATEFUL_SET = named("apps/v1", "StatefulSet", "eventbus-default-js")
+CONTAINERS = {"containers": [{"name": "main", "image": "example"}]}
+
+
+@pytest.fixture
+def kube(own_api: ApiServer, monkeypatch: pytest.MonkeyPatch, small_pack: None) -> Kube:
+    return connect(own_api, monkeypatch, "team-a")
+
+
+def live(kube: Kube, item: Object) -> Object:
+    found = kube.find(item)
+    assert found is not None
+    return found
+
+
+def start_bus(kube: Kube, storage: str = "") -> None:
+    """Create the bus's StatefulSet, as Argo Events would."""
+    labels = {"eventbus-name": "default"}
+    pod = {"metadata": {"labels": labels}, "spec": CONTAINERS}
+    spec = {"serviceName": "x", "selector": {"matchLabels": labels}, "template": pod, "replicas": 0}
+    if storage:
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": storage}}}
+        spec["volumeClaimTemplates"] = [{"metadata": {"name": "eventbus-default-js-vol"}, "spec": claim}]
+    kube.create(STATEFUL_SET | {"spec": spec})
+
+
+def test_bus_without_a_volume_gets_one_and_all_its_clients_are_restarted(kube: Kube) -> None:
+    install("-n team-a --values -", stdin="eventBus: {persistence: {enabled: false}}")
+    start_bus(kube)
+    kube.create(named(ARGO, "Sensor", "other-team", spec={"dependencies": [], "triggers": []}))
+    kube.create(named(ARGO, "Sensor", "other-bus", spec={"dependencies": [], "triggers": [], "eventBusName": "x"}))
+    pods = {"runbooks": "eventsource-name", "other-team": "sensor-name", "other-bus": "sensor-name"}
+    for name, label in pods.items():
+        kube.create(named("v1", "Pod", name, metadata={"labels": {label: name}}, spec=CONTAINERS))
+    kept = [named(ARGO, "EventBus", "default"), named(ARGO, "Sensor", "runbooks"), named(ARGO, "Sensor", "other-team")]
+    uids = [live(kube, item)["metadata"]["uid"] for item in kept]
+
+    assert "would be restarted to give it a volume" in install("-n team-a --dry-run --values -")
+    assert kube.find(STATEFUL_SET)
+    text = install("-n team-a --values -")
+
+    # Argo Events recreates the StatefulSet from the EventBus, and the clients must not connect to the old pod.
+    actions = ("changed   EventBus/default", "removed   StatefulSet/eventbus-default-js", "restarted Sensor/other-team")
+    assert sorted(actions, key=text.index) == list(actions)
+    assert kube.find(STATEFUL_SET) is None
+    assert [pod["metadata"]["name"] for pod in kube.all(kube.resource("v1", "Pod"))] == ["other-bus"]
+    assert [live(kube, item)["metadata"]["uid"] for item in kept] == uids
+    start_bus(kube, live(kube, kept[0])["spec"]["jetstream"]["persistence"]["volumeSize"])
+    assert "No change" in install("-n team-a")
+
+
+def test_bus_is_replaced_if_only_its_replicas_change(kube: Kube) -> None:
+    install("-n team-a --values -", stdin="eventBus: {persistence: {size: 5Gi}}")
+    start_bus(kube, "5Gi")
+    assert "EventBus/default would be replaced" in install("-n team-a --dry-run --overlay production")
+
+
+def test_install_is_refused_if_the_bus_cannot_get_a_volume(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(doctor, "examine", lambda *_: [Finding("storage-class", ERROR, "no default storage class")])
+    assert "set eventBus.persistence.storageClass" in tiphys("install -n team-a", code=1)
+    assert kube.find(named(ARGO, "EventBus", "default")) is None
+    assert not bus.needs_default_class(
+        [{"kind": "EventBus", "spec": {"jetstream": {"persistence": {"storageClassName": "a"}}}}]
+    )
+
+
+def test_manual_and_chart_give_the_commands_that_restart_the_bus() -> None:
+    root = Path(__file__).parents[2]
+    for path, namespace in (
+        ("docs/install.md", "tiphys"),
+        ("charts/tiphys/templates/NOTES.txt", "{{ .Release.Namespace }}"),
+    ):
+        assert all(command in (root / path).read_text() for command in bus.restart_commands(namespace)), path
+
+
+def test_artifact_repository_follows_the_encryption_settings(kube: Kube) -> None:
+    settings, repository = (named("v1", "ConfigMap", name) for name in ("tiphys-settings", "tiphys-artifacts"))
+
+    def edit(config_map: Object, data: dict[str, str]) -> None:
+        query = {"fieldManager": "tiphys-admin", "force": "true"}
+        body = config_map | {"data": data}
+        kube.call("PATCH", kube.path_of(body), body, query=query, content_type="application/apply-patch+yaml")
+
+    def s3() -> Object:
+        return dict(yaml.safe_load(live(kube, repository)["data"]["default"])["s3"])
+
+    install("-n team-a --kit --s3-bucket reports --s3-keys none")
+    plain = s3()
+    edit(settings, {"s3-server-side-encryption": "aws:kms", "s3-kms-key-id": "alias/db"})
+    install("-n team-a")
+    assert s3() == plain | {"encryptionOptions": {"enableEncryption": True, "kmsKeyId": "alias/db"}}
+    assert "No change" in install("-n team-a --s3-bucket reports --s3-keys none")
+
+    edit(settings, {"s3-server-side-encryption": "none", "s3-kms-key-id": ""})
+    edit(repository, {"default": "gcs: {bucket: mine}"})
+    install("-n team-a")
+    assert live(kube, repository)["data"] == {"default": "gcs: {bucket: mine}"}

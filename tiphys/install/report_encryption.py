@@ -1,0 +1,69 @@
+"""Copies the server-side encryption settings to the artifact repository, which Argo uses to upload reports."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import yaml
+
+from steps.mysql.source_spec import lookup
+from tiphys.install import applyset, artifacts, credentials, existing
+from tiphys.install.kube import MANAGER, Kube
+from tiphys.rendering import as_yaml
+
+Object = dict[str, Any]
+
+AWS_MANAGED_KEY = "alias/aws/s3"
+
+
+def encryption_options(settings: Mapping[str, str], endpoint: str) -> Object | None:
+    """Return Argo's `encryptionOptions` for the data of tiphys-settings, or None to use the bucket's default.
+
+    Argo requests aws:kms if it has a key ID, and AES256 otherwise (`buildServerSideEnc` in workflow/artifacts/s3).
+    charts/tiphys/templates/artifact-repository.yaml has the same rules.
+    """
+    kind = settings.get("s3-server-side-encryption", "").strip()
+    key = settings.get("s3-kms-key-id", "").strip() or (AWS_MANAGED_KEY if ".amazonaws.com" in endpoint else "")
+    if kind == "AES256":
+        return {"enableEncryption": True}
+    return {"enableEncryption": True, "kmsKeyId": key} if kind.startswith("aws:kms") and key else None
+
+
+def follow_settings(kube: Kube, s3_objects: list[Object], settings: Object | None) -> list[Object]:
+    """Return `s3_objects` with the encryption of the live ConfigMap `settings` in the artifact repository.
+
+    If the install has no S3 options, return the repository of an earlier install, provided that it must change.
+    """
+    data = (settings or {}).get("data") or {}
+    if s3_objects:
+        return [_encrypted(item, data) or item if item["kind"] == "ConfigMap" else item for item in s3_objects]
+    found = (existing.find(kube, "v1", "ConfigMap", name) for name in (credentials.REPOSITORIES, artifacts.CONFIG_MAP))
+    own = [
+        _as_applied(live) for live in found if live and applyset.is_member(live, kube.namespace) and _is_unedited(live)
+    ]
+    return [changed for config in own if (changed := _encrypted(config, data))]
+
+
+def _is_unedited(live: Object) -> bool:
+    """Return whether the repository in a ConfigMap is still the one that an install wrote."""
+    entries = live["metadata"].get("managedFields") or []
+    owners = {each.get("manager") for each in entries if lookup(each, "fieldsV1", "f:data", f"f:{artifacts.KEY}") == {}}
+    return owners == {MANAGER}
+
+
+def _as_applied(live: Object) -> Object:
+    """Return a live repository without the fields that others have added."""
+    is_own = live["metadata"]["name"] == artifacts.CONFIG_MAP
+    _, config = credentials.s3_objects(credentials.S3(""), own_repository=is_own)
+    return config | {"data": {artifacts.KEY: live["data"][artifacts.KEY]}}
+
+
+def _encrypted(config: Object, settings: Mapping[str, str]) -> Object | None:
+    """Return a repository's ConfigMap with the encryption of `settings`, or None if it already has it."""
+    s3 = yaml.safe_load(config["data"][artifacts.KEY])["s3"]
+    options = encryption_options(settings, s3["endpoint"])
+    if s3.pop("encryptionOptions", None) == options:
+        return None
+    s3 |= {"encryptionOptions": options} if options else {}
+    return config | {"data": {artifacts.KEY: as_yaml({"s3": s3})}}
