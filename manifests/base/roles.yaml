@@ -25,6 +25,10 @@ rules:
   - apiGroups: ["mysql.oracle.com"]
     resources: ["innodbclusters"]
     verbs: ["get", "list", "create", "patch"]
+  # A new cluster gets the requests and limits that a quota demands.
+  - apiGroups: [""]
+    resources: ["resourcequotas", "limitranges"]
+    verbs: ["list"]
   # restore looks up the location of the operator's own backups.
   - apiGroups: ["mysql.oracle.com"]
     resources: ["mysqlbackups"]
@@ -241,6 +245,10 @@ rules:
   - apiGroups: ["mysql.oracle.com"]
     resources: ["innodbclusters"]
     verbs: ["get", "list", "create", "patch", "delete"]
+  # A new cluster gets the requests and limits that a quota demands.
+  - apiGroups: [""]
+    resources: ["resourcequotas", "limitranges"]
+    verbs: ["list"]
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get", "create", "patch", "delete"]

@@ -26,6 +26,7 @@ RESOURCES = {
         [
             *("nodes", "namespaces", "persistentvolumes"),
             *("pods", "services", "secrets", "configmaps", "events", "persistentvolumeclaims", "serviceaccounts"),
+            *("resourcequotas", "limitranges"),
         ],
         _V1,
     ),

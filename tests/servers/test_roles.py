@@ -124,6 +124,7 @@ ACCOUNTS_BY_MODULE = {
         REBUILDS,
     ],
     "mysql/tls.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-binlogs", REBUILDS],
+    "mysql/quota.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones"],
     "mysql/old_server.py": [RUNBOOKS],
     "mysql/old_volumes.py": [RUNBOOKS],
     "deploy_cluster/refusal.py": [RUNBOOKS],
