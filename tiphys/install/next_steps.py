@@ -7,6 +7,7 @@ from typing import Any
 
 from steps.alerts.targets import INCIDENTS_LABEL
 from steps.kube.declared import CONFIG_MAP as DECLARED
+from steps.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
 from tiphys.install import credentials, node_permissions
 from tiphys.install.kube import Kube
@@ -99,7 +100,7 @@ def clusters(namespace: str, found: Clusters | None) -> Iterator[str]:
     if without := [name for name, features in (found or {}).items() if "backups" not in features]:
         yield "\nFor nightly backups and point-in-time recovery, label a cluster:"
         yield f"  kubectl -n {namespace} label --overwrite innodbcluster {without[0]} \\"
-        yield f"    {BACKUPS_LABEL}=on {BINLOGS_LABEL}=on"
+        yield f"    {BACKUPS_LABEL}=on {BINLOGS_LABEL}=on {FIELD_MANAGER_OPTION}"
         yield "If Helm or a GitOps tool manages the cluster, declare the labels in the"
         yield f"ConfigMap {DECLARED} instead (docs/install.md#opt-clusters-in)."
     yield f"\nNext:\n  tiphys templates -n {namespace}"

@@ -3,7 +3,8 @@
 #
 # Exposes the webhook over TLS, and only to the listed addresses. Replace `tiphys.example.com` and 192.0.2.0/24 with
 # your own values. The certificate is in the Secret tiphys-tls. To have cert-manager create it, run:
-# kubectl -n tiphys annotate ingress tiphys-webhook cert-manager.io/cluster-issuer=YOUR-ISSUER
+# kubectl -n tiphys annotate ingress tiphys-webhook cert-manager.io/cluster-issuer=YOUR-ISSUER \
+#   --field-manager=tiphys-admin
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
