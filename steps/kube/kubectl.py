@@ -1,4 +1,4 @@
-"""The kubectl commands that messages tell users to run."""
+"""Builds the kubectl commands that messages suggest."""
 
 from __future__ import annotations
 

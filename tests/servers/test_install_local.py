@@ -84,7 +84,7 @@ def test_install_change_overlays_and_uninstall_leave_nothing_behind(kube: Kube) 
     assert installed(kube) == wanted | own, "objects with user-supplied values must not be pruned"
 
     extra = install("--overlay", "production")
-    assert "created   NetworkPolicy/tiphys-steps" in extra and "changed   EventBus/default" in extra
+    assert "created   NetworkPolicy/tiphys-steps" in extra and "EventBus/default is replaced" in extra
     assert "No change" in install(), "the overlay is remembered"
     fewer = install("--overlay", "single-node")
     assert "removed   NetworkPolicy/tiphys-steps" in fewer

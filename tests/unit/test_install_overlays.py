@@ -140,7 +140,7 @@ def containers(item: Object) -> list[Object]:
 
 
 @pytest.mark.parametrize("size", ["single-node", "production"])
-def test_every_container_has_resource_requests_and_no_cpu_limit(size: str) -> None:
+def test_every_container_has_resource_requests_and_limits(size: str) -> None:
     objects = pack.load(pack.InstallOptions((size, "github"), repository="a/b"), "tiphys").objects
     default = [item for item in objects if item["apiVersion"].startswith("argoproj.io/")]
     assert {item["kind"] for item in default} == {
@@ -155,9 +155,7 @@ def test_every_container_has_resource_requests_and_no_cpu_limit(size: str) -> No
         for container in found:
             resources = container["resources"]
             assert set(resources["requests"]) == {"cpu", "memory"}, item["metadata"]["name"]
-            assert set(resources.get("limits", {})) <= {"memory"}, item["metadata"]["name"]
-            if item["kind"] != "EventBus":
-                assert resources["limits"]["memory"], item["metadata"]["name"]
+            assert set(resources["limits"]) == {"cpu", "memory"}, item["metadata"]["name"]
 
 
 def test_custom_step_image_and_pull_secret_are_applied() -> None:

@@ -123,11 +123,11 @@ def test_network_policy_selects_every_step_pod_and_no_other_workflow_pod():
 def test_autoscalers_may_evict_only_archivers_and_frequent_schedules():
     safe = "cluster-autoscaler.kubernetes.io/safe-to-evict"
     protected = {safe: "false", "karpenter.sh/do-not-disrupt": "true"}
-    others = {
-        name: item["metadata"]["annotations"]
+    found = [
+        (name, {key: value for key, value in item["metadata"]["annotations"].items() if key != "tiphys.dev/size"})
         for name, item in containers()
-        if item["metadata"]["annotations"] != protected
-    }
+    ]
+    others = {name: annotations for name, annotations in found if annotations != protected}
     assert others == {name: {safe: "true"} for name in ("archive-binlogs", "reap-once", "schedule-binlogs-once")}
 
 

@@ -300,18 +300,17 @@ def _check_cluster(kube: Kube, objects: list[dict[str, Any]], s3: S3 | None, the
     blocking = [result for result in results if result.blocks]
     if then_wait:
         blocking += [result for result in results if result.level == ERROR and result.check in WAITED_FOR]
-        if needs_default_class(objects) and any(
-            each.check == "storage-class" and each.level == ERROR for each in results
-        ):
-            raise ToolError(
-                "nothing was installed, because the event bus needs a volume and there is no default storage class. "
-                "Mark a class as the default, or set eventBus.persistence.storageClass with --values"
-            )
     if blocking:
         hint = "" if any(result.blocks for result in blocking) else ", or install now with --no-wait"
         raise ToolError(
             f"nothing was installed, because checks failed: {', '.join(result.check for result in blocking)}. Fix "
             f"them, check with `tiphys doctor`, and install again{hint}"
+        )
+    lacks_class = any(result.check == "storage-class" and result.level == ERROR for result in results)
+    if then_wait and lacks_class and needs_default_class(objects):
+        raise ToolError(
+            "nothing was installed, because the event bus needs a volume and there is no default storage class. Mark "
+            "a class as the default, or set eventBus.persistence.storageClass with --values"
         )
 
 
