@@ -24,6 +24,7 @@ from steps.errors import Refused, StepError, Temporary
 from steps.kube import client
 from steps.kube.client import Kube, Object
 from steps.kube.declared import may_be_on
+from steps.kube.kubectl import kubectl
 from steps.log import log
 from steps.mysql.connection import SERVER_PORT, Credentials, root_credentials, session
 from steps.mysql.innodbcluster import BINLOGS_LABEL
@@ -60,7 +61,7 @@ def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> Archi
     terminated = stop_on_sigterm()
     watch = _ClusterWatch(kube, kube.cluster(cluster), terminated)
     if not may_be_on(kube, watch.resource, BINLOGS_LABEL):
-        command = f"kubectl label -n {namespace} innodbcluster {cluster} {BINLOGS_LABEL}=on"
+        command = kubectl(f"label -n {namespace} innodbcluster {cluster} {BINLOGS_LABEL}=on")
         raise Refused.because([f"{cluster} has not opted in to a binlog archive; run `{command}`"])
     transactions, problem = 0, ""
     with closing(Bucket.from_environment(connections=16)) as bucket, bundling(bucket, namespace, cluster):

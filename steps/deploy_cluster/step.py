@@ -34,6 +34,7 @@ from steps.mysql.innodbcluster import (
     secret_name,
 )
 from steps.mysql.old_volumes import OldVolumes, claim_of, describe_old_data, leftover_claims, unused_claims
+from steps.mysql.quota import fit_quota
 from steps.mysql.waiting import ClusterRejected, ClusterSnapshot, is_rejected, wait_until
 from steps.polling import now, poll_until
 
@@ -209,6 +210,7 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
         resource = new_cluster(cluster, request)
         # Refuse the request if Tiphys would be unable to verify the new cluster's TLS certificate.
         tls.trust_for(kube, resource)
+        fit_quota(kube, resource)
         if kube.find("secrets", secret_name(cluster)) is None:
             kube.create("secrets", root_secret(cluster, new_password()))
             log("secret-created", secret=secret_name(cluster))

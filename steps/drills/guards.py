@@ -10,6 +10,7 @@ from steps.errors import Refused
 from steps.faults.fault import Fault, FaultContext
 from steps.kube.client import Kube
 from steps.kube.declared import read_declarations
+from steps.kube.kubectl import kubectl
 from steps.locks.cluster_lock import ClusterLock, locked_message, read
 from steps.mysql.connection import root_credentials
 from steps.mysql.topology import Topology
@@ -75,8 +76,8 @@ def refusals(facts: DrillFacts, fault: Fault) -> list[str]:
         label = facts.labels.get(ALLOWED_LABEL)
         label_text = f"has no label {ALLOWED_LABEL}" if label is None else f"has label {ALLOWED_LABEL} {label!r}"
         reasons.append(
-            f"cluster {cluster} does not allow drills (it {label_text}, expected 'allowed'): run kubectl label "
-            f"innodbcluster {cluster} {ALLOWED_LABEL}=allowed"
+            f"cluster {cluster} does not allow drills (it {label_text}, expected 'allowed'): run "
+            + kubectl(f"label innodbcluster {cluster} {ALLOWED_LABEL}=allowed")
         )
     if is_switched_off(facts.drills):
         reasons.append(f"{kill_switch_message(facts.drills)}: set it to 'on'")

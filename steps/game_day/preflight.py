@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from steps.declare import parameter, step, target_options
 from steps.errors import Refused
 from steps.game_day import options
+from steps.kube.kubectl import kubectl
 from steps.log import log
 
 
@@ -54,7 +55,7 @@ def game_day_preflight(
     elif labels.get(ALLOWED_LABEL) != "allowed":
         reasons.append(
             f"cluster {cluster} does not allow drills (label {ALLOWED_LABEL} is {labels.get(ALLOWED_LABEL)!r}): run "
-            f"kubectl label innodbcluster {cluster} {ALLOWED_LABEL}=allowed"
+            + kubectl(f"label innodbcluster {cluster} {ALLOWED_LABEL}=allowed")
         )
     if is_switched_off(kill_switch := read_kill_switch(kube)):
         reasons.append(f"{kill_switch_message(kill_switch)}: set it to 'on'")

@@ -27,6 +27,7 @@ from steps.mysql.innodbcluster import (
     secret_name,
 )
 from steps.mysql.old_volumes import describe_old_data, leftover_claims
+from steps.mysql.quota import fit_quota
 from steps.mysql.source_spec import SourceSpec
 from steps.mysql.spec_references import missing_objects, references
 from steps.mysql.tls import trust_for
@@ -110,6 +111,7 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     if kube.find("secrets", secret_name(cluster)) is None:
         kube.create("secrets", root_secret(cluster, new_password()))
         log("secret-created", secret=secret_name(cluster))
+    fit_quota(kube, resource)
     created = kube.create("innodbclusters", resource)
     uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
     log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)

@@ -41,6 +41,7 @@ from steps.mysql.innodbcluster import (
     version_for,
 )
 from steps.mysql.innodbcluster import SCRATCH_LABEL as LABEL
+from steps.mysql.quota import fit_quota
 from steps.mysql.scratch_tls import add_certificates
 from steps.mysql.source_spec import SourceSpec
 from steps.mysql.waiting import wait_until
@@ -192,6 +193,7 @@ def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> O
     resource, secret = new_scratch(kube, order, workflow)
     if kube.find("secrets", secret_name(name)) is None:
         kube.create("secrets", secret)
+    fit_quota(kube, resource)
     resource = kube.create("innodbclusters", resource)
     log("scratch-cluster-created", cluster=name, servers=order.servers, version=resource["spec"].get("version", ""))
     return resource

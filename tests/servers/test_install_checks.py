@@ -223,7 +223,7 @@ def test_restricted_pod_security_level_is_a_warning_for_oracles_operator(kube: K
 
     found = check("restricted")
     assert (found.check, found.level) == ("namespace", "warning") and "restricted" in found.text
-    assert found.fix[-1].endswith("label --overwrite namespace tiphys pod-security.kubernetes.io/enforce=baseline")
+    assert "label --overwrite namespace tiphys pod-security.kubernetes.io/enforce=baseline" in found.fix[-1]
     assert check("baseline").level == "ok"
     put(kube, deployment("mysql-local-operator", "ghcr.io/tiphys/mysql-local:9.7.4", 1, None, "operator"))
     assert check("restricted").level == "ok", "the stand-in's pods meet the restricted level"

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
+from steps.kube.kubectl import kubectl
 from steps.mysql.innodbcluster import BINLOGS_LABEL
 from steps.report.text import join_names
 from tiphys.install import argo_config, instance
@@ -156,7 +157,7 @@ def _parallelism(kube: Kube, config: ArgoConfig) -> Iterator[Finding]:
     level = ERROR if limit - archivers < 2 else WARNING
     effect = "game days or all runs wait forever" if level == ERROR else "backups and cleanups may have to wait"
     text = f"{name} allows {limit} concurrent Workflows, and binlog archivers use {archivers} of them: {effect}"
-    fix: tuple[str, ...] = (f"kubectl label --overwrite namespace {kube.namespace} {PARALLELISM_LABEL}={needed}",)
+    fix: tuple[str, ...] = (kubectl(f"label --overwrite namespace {kube.namespace} {PARALLELISM_LABEL}={needed}"),)
     if name != PARALLELISM_LABEL:
         fix = _fix(config, f"raise it to at least {needed}")
     yield Finding("argo-parallelism", level, text, fix)

@@ -6,7 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from steps.kube.kubectl import kubectl
 from tiphys.install import applyset, existing, upstream
+from tiphys.install.bus import restart_commands
 from tiphys.install.check_controllers import Controllers
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube, UnknownKind
@@ -46,7 +48,7 @@ def storage_class(kube: Kube) -> Finding:
         return Finding("storage-class", OK, "not needed on the local platform")
     fix = (
         "mark a storage class as the default:",
-        f"kubectl annotate storageclass NAME {DEFAULT_CLASS}=true",
+        kubectl(f"annotate storageclass NAME {DEFAULT_CLASS}=true"),
     )
     try:
         listed = kube.all(kube.resource("storage.k8s.io/v1", "StorageClass"))
@@ -84,7 +86,7 @@ def namespace(kube: Kube, operator: Controllers, *, with_bus: bool = True) -> It
     level = (live["metadata"].get("labels") or {}).get(ENFORCE, "")
     if level == "restricted" and not operator.is_stand_in:
         text = f"{kube.namespace}: Pod Security level {level} rejects the MySQL pods of Oracle's operator"
-        label = f"kubectl label --overwrite namespace {kube.namespace} {ENFORCE}=baseline"
+        label = kubectl(f"label --overwrite namespace {kube.namespace} {ENFORCE}=baseline")
         yield Finding("namespace", WARNING, text, ("use the baseline level, which is enough for Tiphys:", label))
     else:
         yield Finding("namespace", OK, f"{kube.namespace}; Pod Security level: {level or 'not enforced'}")
@@ -107,7 +109,7 @@ def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
         yield Finding("event-bus", WARNING, f"you do not have permission to read the EventBus in {kube.namespace}")
         return
     if bus is None and is_shared:
-        fix = ("create the shared bus first, or correct --events-namespace",)
+        fix: tuple[str, ...] = ("create the shared bus first, or correct --events-namespace",)
         yield Finding("event-bus", ERROR, f"no EventBus default in namespace {kube.namespace}", fix, blocks=True)
         return
     if bus is None:
@@ -116,7 +118,13 @@ def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
     missing = unready(bus)
     if missing and kube.cluster.where.platform is None:
         command = f"kubectl -n {kube.namespace} describe eventbus default"
-        yield Finding("event-bus", WARNING, f"not ready: {missing}", (f"for details: {command}",))
+        fix = (f"for details: {command}",)
+        if "failed to update jetstream statefulset" in missing:
+            fix = (
+                "to give the bus its volume, recreate it and restart its clients:",
+                *restart_commands(kube.namespace),
+            )
+        yield Finding("event-bus", WARNING, f"not ready: {missing}", fix)
     else:
         yield Finding("event-bus", OK, "ready")
     if kube.cluster.where.platform is None and not _survives_eviction(bus):

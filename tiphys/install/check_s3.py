@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from steps.dumps.layout import FOLDER
 from steps.errors import BadParameters, StepError
+from steps.kube.kubectl import FIELD_MANAGER_OPTION
 from steps.s3.bucket import Bucket
 from steps.s3.retry import ObjectUnreadable, is_denied, translate_errors
 from steps.s3.settings import CONFIG_MAP, SECRET, Settings
@@ -41,7 +42,7 @@ def check(kube: Kube, s3: S3 | None) -> Finding:
         text = f"Argo cannot read s3-prefix from {CONFIG_MAP}, so it stores reports outside the prefix"
         label = (
             f"kubectl -n {kube.namespace} label --overwrite configmap {CONFIG_MAP} \\",
-            f"  {_TYPE_LABEL}={_PARAMETER}",
+            f"  {_TYPE_LABEL}={_PARAMETER} {FIELD_MANAGER_OPTION}",
         )
         return Finding("s3", ERROR, text, label)
     folder = f"folder {settings.prefix} of " if settings.prefix else ""

@@ -18,12 +18,14 @@ from tiphys.install import existing, images, upstream
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, ToolError
+from workflows import sizes
 
 Object = dict[str, Any]
 
 CHECK = "step-image"
 SECONDS = 120
 """Time allowed for scheduling the pod and pulling the image."""
+_PLACEMENT = ("nodeSelector", "securityContext")
 _ACCOUNT = "tiphys-runbooks"
 _PROGRAM = (
     "import pathlib, importlib.metadata as m, steps.cli; "
@@ -46,6 +48,7 @@ class StepImage:
     tolerations: list[Object] = field(default_factory=list)
     placement: Object = field(default_factory=dict)
     """The templates' `nodeSelector` and `securityContext`, if they have them."""
+    resources: Object = field(default_factory=dict)
 
 
 def of(objects: list[Object]) -> StepImage | None:
@@ -61,11 +64,8 @@ def of(objects: list[Object]) -> StepImage | None:
                     variables.get(VARIABLE) or "0.1.0",
                     tuple(sorted(images.pull_secrets(objects))),
                     manifest["spec"].get("tolerations") or [],
-                    {
-                        key: value
-                        for key, value in manifest["spec"].items()
-                        if key in ("nodeSelector", "securityContext")
-                    },
+                    {key: value for key, value in manifest["spec"].items() if key in _PLACEMENT},
+                    container.get("resources") or {},
                 )
     return None
 
@@ -93,7 +93,7 @@ def probe_pod(image: StepImage, seconds: float, *, has_account: bool) -> Object:
         "command": ["python", "-c", _PROGRAM],
         "terminationMessagePolicy": "FallbackToLogsOnError",
         # Set both requests and limits, because a ResourceQuota may require them.
-        "resources": {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"cpu": "500m", "memory": "512Mi"}},
+        "resources": image.resources or sizes.STEP.model_dump(exclude_none=True),
         "securityContext": {
             "allowPrivilegeEscalation": False,
             "readOnlyRootFilesystem": True,

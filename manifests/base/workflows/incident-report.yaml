@@ -73,7 +73,7 @@ spec:
             value: incident-report
           - key: phase
             value: '{{status}}'
-  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
     runAsNonRoot: true
@@ -86,6 +86,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: reading
         labels:
           app.kubernetes.io/part-of: tiphys
       name: incident-report
@@ -118,6 +119,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "2Gi"
           requests:
             cpu: "50m"
@@ -231,6 +233,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: tiphys-notify
@@ -259,6 +262,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"

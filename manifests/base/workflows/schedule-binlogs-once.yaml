@@ -84,7 +84,7 @@ spec:
           - key: cluster_namespace
             value: '{{workflow.namespace}}'
         when: '{{=status != '''' && status == ''Succeeded''}}'
-  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
     runAsNonRoot: true
@@ -96,6 +96,7 @@ spec:
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
+          tiphys.dev/size: reading
         labels:
           app.kubernetes.io/part-of: tiphys
       name: schedule-binlogs
@@ -217,6 +218,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "2Gi"
           requests:
             cpu: "50m"
@@ -299,6 +301,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: tiphys-notify
@@ -327,6 +330,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"

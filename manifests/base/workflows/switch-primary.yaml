@@ -115,7 +115,7 @@ spec:
             value: none
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''lost-writes''] ?? '''') != ''''}}'
   onExit: afterwards
-  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
     runAsNonRoot: true
@@ -135,6 +135,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: measuring
         labels:
           app.kubernetes.io/part-of: tiphys
       name: switch-primary
@@ -169,6 +170,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "2"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -244,6 +246,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: drill-undo
@@ -272,6 +275,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -323,6 +327,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: tiphys-notify
@@ -351,6 +356,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"

@@ -168,7 +168,7 @@ spec:
             value: '{{workflow.parameters.cluster}}'
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''rpo-seconds''] ?? '''') != ''''}}'
   onExit: afterwards
-  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
     runAsNonRoot: true
@@ -188,6 +188,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-prepare
@@ -339,6 +340,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -414,6 +416,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-objects
@@ -533,6 +536,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -586,6 +590,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-scratch
@@ -612,6 +617,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -659,6 +665,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-restore
@@ -797,6 +804,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -855,6 +863,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-checks
@@ -993,6 +1002,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -1040,6 +1050,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-replay
@@ -1178,6 +1189,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -1225,6 +1237,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-report
@@ -1346,6 +1359,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -1441,6 +1455,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-late-report
@@ -1564,6 +1579,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -1659,6 +1675,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-remove
@@ -1686,6 +1703,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -1826,6 +1844,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: tiphys-notify
@@ -1854,6 +1873,7 @@ spec:
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"

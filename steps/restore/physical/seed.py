@@ -28,6 +28,7 @@ from steps.log import Progress, log
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
 from steps.mysql.innodbcluster import new_password, pod_name
 from steps.mysql.old_volumes import MOST_SERVERS, leftover_claims
+from steps.mysql.quota import fit_quota
 from steps.mysql.source_spec import lookup
 from steps.mysql.topology import server_addresses
 from steps.mysql.waiting import is_rejected
@@ -191,6 +192,7 @@ def _create(kube: Kube, backup: PhysicalBackup, resource: Object, secret: Object
         spec.setdefault("podSpec", {}).setdefault("nodeSelector", {})[ARCHITECTURE_LABEL] = needed
     spec.update(instances=1, initDB={"clone": clone})
     resource["metadata"].setdefault("annotations", {})[BACKUP_ANNOTATION] = backup.manifest.name
+    fit_quota(kube, resource)
     created = kube.create("innodbclusters", resource)
     log("cluster-created", cluster=name_of(resource), servers=1, backup=backup.manifest.name)
     return created

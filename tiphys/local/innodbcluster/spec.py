@@ -124,5 +124,6 @@ def merged(base: Any, override: Any, path: str = "") -> Any:
     if path in ("containers", "initContainers", "volumes", "env") and isinstance(base, list) and override:
         names = {item["name"]: item for item in override}
         merged_items = [merged(item, names.pop(item["name"])) if item["name"] in names else item for item in base]
-        return [*merged_items, *names.values()]
+        # Skip the settings for init containers that only Oracle's operator has.
+        return [*merged_items, *(item for name, item in names.items() if name not in ("fixdatadir", "initconf"))]
     return override

@@ -11,6 +11,9 @@ spec:
   jetstream:
     containerTemplate:
       resources:
+        limits:
+          cpu: "1"
+          memory: "1Gi"
         requests:
           cpu: "50m"
           memory: "64Mi"
@@ -24,6 +27,9 @@ spec:
     maxPayload: "4MB"
     metricsContainerTemplate:
       resources:
+        limits:
+          cpu: "100m"
+          memory: "128Mi"
         requests:
           cpu: "10m"
           memory: "32Mi"
@@ -34,8 +40,14 @@ spec:
             - ALL
         readOnlyRootFilesystem: true
         runAsNonRoot: true
+    persistence:
+      accessMode: ReadWriteOnce
+      volumeSize: "2Gi"
     reloaderContainerTemplate:
       resources:
+        limits:
+          cpu: "100m"
+          memory: "128Mi"
         requests:
           cpu: "10m"
           memory: "32Mi"

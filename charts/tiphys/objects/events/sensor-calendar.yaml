@@ -50,6 +50,7 @@ spec:
     container:
       resources:
         limits:
+          cpu: "500m"
           memory: "256Mi"
         requests:
           cpu: "50m"

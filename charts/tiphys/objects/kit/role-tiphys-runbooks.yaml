@@ -17,6 +17,13 @@ rules:
       - create
       - patch
   - apiGroups:
+      - ''
+    resources:
+      - resourcequotas
+      - limitranges
+    verbs:
+      - list
+  - apiGroups:
       - mysql.oracle.com
     resources:
       - mysqlbackups

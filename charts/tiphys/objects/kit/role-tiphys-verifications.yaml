@@ -20,6 +20,13 @@ rules:
   - apiGroups:
       - ''
     resources:
+      - resourcequotas
+      - limitranges
+    verbs:
+      - list
+  - apiGroups:
+      - ''
+    resources:
       - secrets
     verbs:
       - get

@@ -86,7 +86,7 @@ spec:
             value: prune-backups
           - key: phase
             value: '{{status}}'
-  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
     runAsNonRoot: true
@@ -106,6 +106,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: prune-backups
@@ -234,6 +235,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -330,6 +332,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: tiphys-notify
@@ -358,6 +361,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"

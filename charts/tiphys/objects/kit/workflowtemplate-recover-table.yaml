@@ -84,7 +84,7 @@ spec:
           - key: phase
             value: '{{status}}'
   onExit: afterwards
-  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
     runAsNonRoot: true
@@ -104,6 +104,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: reading
         labels:
           app.kubernetes.io/part-of: tiphys
       name: recover-preflight
@@ -252,6 +253,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "2Gi"
           requests:
             cpu: "50m"
@@ -313,6 +315,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: recover-table
@@ -459,6 +462,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -515,6 +519,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: reading
         labels:
           app.kubernetes.io/part-of: tiphys
       name: recover-remove
@@ -655,6 +660,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "2Gi"
           requests:
             cpu: "50m"
@@ -685,6 +691,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: drill-approval
@@ -710,6 +717,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -843,6 +851,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: tiphys-notify
@@ -871,6 +880,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"

@@ -116,7 +116,7 @@ spec:
             value: none
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''lost-writes''] ?? '''') != ''''}}'
   onExit: afterwards
-  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
     runAsNonRoot: true
@@ -136,6 +136,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: measuring
         labels:
           app.kubernetes.io/part-of: tiphys
       name: switch-primary
@@ -170,6 +171,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "2"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -245,6 +247,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: drill-undo
@@ -273,6 +276,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -324,6 +328,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: tiphys-notify
@@ -352,6 +357,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"

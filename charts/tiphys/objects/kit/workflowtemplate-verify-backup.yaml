@@ -169,7 +169,7 @@ spec:
             value: '{{workflow.parameters.cluster}}'
         when: '{{=status != '''' && (workflow.outputs?.parameters?.[''rpo-seconds''] ?? '''') != ''''}}'
   onExit: afterwards
-  podSpecPatch: '{"initContainers": [{"name": "init", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}], "containers": [{"name": "wait", "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true, "runAsNonRoot": true}}]}'
+  podSpecPatch: '{"containers":[{"name":"wait","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}],"initContainers":[{"name":"init","resources":{"limits":{"cpu":"500m","memory":"512Mi"},"requests":{"cpu":"10m","memory":"64Mi"}},"securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]},"readOnlyRootFilesystem":true,"runAsNonRoot":true}}]}'
   securityContext:
     runAsGroup: 65532
     runAsNonRoot: true
@@ -189,6 +189,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-prepare
@@ -340,6 +341,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -415,6 +417,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-objects
@@ -534,6 +537,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -587,6 +591,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-scratch
@@ -613,6 +618,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -660,6 +666,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-restore
@@ -798,6 +805,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -856,6 +864,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-checks
@@ -994,6 +1003,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -1041,6 +1051,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: copying
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-replay
@@ -1179,6 +1190,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "4"
             memory: "2Gi"
           requests:
             cpu: "250m"
@@ -1226,6 +1238,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-report
@@ -1347,6 +1360,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -1442,6 +1456,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-late-report
@@ -1565,6 +1580,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -1660,6 +1676,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: verify-remove
@@ -1687,6 +1704,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"
@@ -1827,6 +1845,7 @@ spec:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
           karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
         labels:
           app.kubernetes.io/part-of: tiphys
       name: tiphys-notify
@@ -1855,6 +1874,7 @@ spec:
         image: '@IMAGE@'
         resources:
           limits:
+            cpu: "1"
             memory: "512Mi"
           requests:
             cpu: "50m"

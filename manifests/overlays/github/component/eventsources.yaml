@@ -32,6 +32,7 @@ spec:
     container:
       resources:
         limits:
+          cpu: "500m"
           memory: "256Mi"
         requests:
           cpu: "50m"

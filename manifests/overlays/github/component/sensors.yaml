@@ -678,6 +678,7 @@ spec:
             return event
       resources:
         limits:
+          cpu: "500m"
           memory: "256Mi"
         requests:
           cpu: "50m"
