@@ -100,8 +100,7 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
             server_id=int(server_id),
             view=str(view_id),
             queued=int(queued or 0),
-            # Strip the thread ID (#N) that follows each GTID in `gtid_owned`.
-            owned=GtidSet.parse(re.sub(r"#\d+", "", owned or "")),
+            owned=parse_owned(owned or ""),
         )
 
     refusals: list[StepError] = []
@@ -110,6 +109,15 @@ def read_logs(addresses: Mapping[str, str], credentials: Credentials) -> list[Me
     if refusals and not logs:
         raise refusals[0]
     return logs
+
+
+def parse_owned(text: str) -> GtidSet:
+    """Parse the global value of `gtid_owned`, in which each transaction number is followed by ``#`` and a thread ID.
+
+    MySQL prints no separator before the next UUID, so only the UUID's fixed length shows where a thread ID ends.
+    """
+    separated = re.sub(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", r",\g<0>", text)
+    return GtidSet.parse(re.sub(r"#\d+", "", separated).lstrip(","))
 
 
 def group_view(logs: Sequence[MemberLog]) -> str:
