@@ -55,6 +55,13 @@ OLD_FINALIZER = "tiphys.dev/scratch"
 REQUESTED = "tiphys.dev/requested-at"
 """Annotation that records when the scratch cluster was requested, as an ISO timestamp with milliseconds."""
 
+GRACE_SECONDS = 2
+"""Grace period of a scratch server's pod. It cuts short the 60 s that the operator's preStop hook sleeps.
+
+The data is discarded, so the server needs no clean shutdown. A shorter grace period in the deletion request would not
+help, because the StatefulSet deletes the pods.
+"""
+
 REMOVE_SECONDS = 240.0
 """Timeout for a scratch cluster's servers to stop when it is removed."""
 
@@ -159,6 +166,8 @@ def scratch_cluster(
     resource["spec"].update({"version": version} if version else {})
     if model := SourceSpec.of({"metadata": {"name": order.cluster}, **source}) if source else stored:
         resource["spec"].update(scratch_fields(model, name))
+    pod_spec = resource["spec"].get("podSpec") or {}
+    resource["spec"]["podSpec"] = {**pod_spec, "terminationGracePeriodSeconds": GRACE_SECONDS}
     metadata = resource["metadata"]
     metadata["labels"] = {
         "app.kubernetes.io/part-of": "tiphys",
@@ -245,7 +254,7 @@ def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS
         if not (pods := kube.all("pods", f"{CLUSTER_LABEL}={name}")):
             break
         # Wait at least for the pods' termination grace period.
-        # Oracle's operator 9.1 sets a grace period of 120 s, which includes a 60 s sleep (see its cluster_objects.py).
+        # The scratch clusters of earlier releases have the operator's default of 120 s.
         timeout = max(seconds, *(float(pod["metadata"].get("deletionGracePeriodSeconds") or 0) for pod in pods))
         if elapsed > timeout:
             raise Temporary(f"{len(pods)} pods of scratch cluster {name} have not stopped in {timeout:.0f} s")
