@@ -7,8 +7,9 @@ from typing import Any
 
 from steps.log import log
 from steps.mysql.connection import Credentials, query
+from steps.mysql.operator_accounts import ARCHIVER
 
-USER = "tiphys_binlogs"
+USER = ARCHIVER
 
 
 def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:

@@ -25,6 +25,7 @@ from steps.kube import client
 from steps.kube.client import Kube, Object
 from steps.kube.declared import may_be_on
 from steps.log import log
+from steps.mysql.cluster_set import read_cluster_set
 from steps.mysql.connection import SERVER_PORT, Credentials, root_credentials, session
 from steps.mysql.innodbcluster import BINLOGS_LABEL
 from steps.mysql.topology import server_addresses
@@ -88,6 +89,7 @@ class _ClusterWatch:
         self._kube, self.resource, self._terminated = kube, resource, terminated
         self._addresses: dict[str, str] = {}
         self._reason = ""
+        self.is_created = False
 
     def addresses(self) -> dict[str, str]:
         name, uid = self.resource["metadata"]["name"], self.resource["metadata"]["uid"]
@@ -99,6 +101,7 @@ class _ClusterWatch:
             elif not may_be_on(self._kube, current, BINLOGS_LABEL):
                 self._reason = f"{name} has opted out"
             else:
+                self.is_created = bool((current.get("status") or {}).get("createTime"))
                 # Include pods that are being replaced, because they may have transactions that other members purged.
                 expected = (f"{name}-{number}" for number in range(current["spec"].get("instances", 1)))
                 self._addresses = dict.fromkeys(expected, "") | addresses
@@ -118,11 +121,18 @@ def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring 
         return 0
     administrator = root_credentials(kube, watch.resource)
     account = account_for(administrator, watch.resource["metadata"]["uid"])
-    logs = [server for server in read_logs(addresses, administrator) if server.online]
+    try:
+        logs = [server for server in read_logs(addresses, administrator) if server.online]
+    except StepError as error:
+        if watch.is_created or isinstance(error, Refused):
+            raise
+        # A new server rejects all logins until the operator has created its accounts.
+        raise Temporary(f"the operator has not created the cluster yet: {error}") from error
     if not logs:
         raise Temporary("no member is ONLINE; run check-cluster")
     member = max(logs, key=lambda server: server.primary)
     with session(member.address, SERVER_PORT, administrator, what=member.pod) as connection:
+        read_cluster_set(connection).require_writable(watch.resource["metadata"]["name"])
         if not _can_log_in(member, account):
             create_account(connection, account)
         restores = [restore.backup for restore in read_restores(connection) if restore.gtids != "not-new"]

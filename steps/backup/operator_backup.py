@@ -26,6 +26,7 @@ from steps.kube.client import CLUSTER_LABEL, Kube, Object
 from steps.kube.errors import Conflict, NotFound
 from steps.log import log
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.operator_accounts import FIXED_NAMES, internal_names, names_in_secrets
 from steps.mysql.topology import Topology
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.s3.settings import Settings
@@ -85,7 +86,10 @@ def back_up_by_operator(
         raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
         rows = query(connection, "SELECT event_schema, event_name, status FROM information_schema.events")
-        source = read_settings(connection)
+        source = read_settings(connection, names_in_secrets(kube, topology.cluster))
+        # MySQL Shell excludes accounts only by exact name. Quotes keep it from parsing the hyphen in a name.
+        internal = internal_names(connection, source.operator_accounts)
+        options["excludeUsers"] = [f"'{user}'" for user in internal if user not in FIXED_NAMES]
     events = {(str(schema), str(name)): str(status) for schema, name, status in rows}
 
     def uuid_of(pod: str) -> str:

@@ -48,7 +48,8 @@ class ArchiveFeed:
         self, plan: RecoveryPlan, keyring: Keyring | None, administrator: str, script: Script | None = None
     ) -> None:
         self._plan, self._keyring, self._script = plan, keyring, script or Script()
-        self._accounts = Selection(exclude_users=(administrator, plan.archive.history.administrator))
+        administrators = (administrator, plan.archive.history.administrator)
+        self._accounts = Selection(exclude_users=administrators, operator_accounts=self._script.operator_accounts)
         self.applied = GtidSet()
         self.withheld: dict[Gtid, list[str]] = {}
         self.ended = threading.Event()

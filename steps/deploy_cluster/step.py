@@ -17,6 +17,7 @@ from steps.kube.declared import with_declared
 from steps.kube.errors import Conflict
 from steps.log import log
 from steps.mysql import gitops, tls
+from steps.mysql.cluster_set import cluster_set_of
 from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, root_credentials
 from steps.mysql.innodbcluster import (
     CREATED_BY_ANNOTATION,
@@ -34,6 +35,7 @@ from steps.mysql.innodbcluster import (
     secret_name,
 )
 from steps.mysql.old_volumes import OldVolumes, claim_of, describe_old_data, leftover_claims, unused_claims
+from steps.mysql.operator_accounts import revoke_foreign_access
 from steps.mysql.waiting import ClusterRejected, ClusterSnapshot, is_rejected, wait_until
 from steps.polling import now, poll_until
 
@@ -178,9 +180,12 @@ def deploy_cluster(
         raise rejection_error(kube, resource) from error
     host, port = write_address(kube, cluster, snapshot)
     members = {member.pod: member.address for member in snapshot.topology.members}
-    write_seconds = _verify_write(host, port, members, credentials, deadline=started + timeout_seconds)
-    log("write-verified", address=f"{host}:{port}", members=len(members), seconds=round(write_seconds, 3))
+    if not cluster_set_of(snapshot.topology, credentials).is_replica:
+        write_seconds = _verify_write(host, port, members, credentials, deadline=started + timeout_seconds)
+        log("write-verified", address=f"{host}:{port}", members=len(members), seconds=round(write_seconds, 3))
     primary = snapshot.topology.primary
+    if old.pods and primary:
+        revoke_foreign_access(kube, cluster, primary.address, credentials)
     used = leftover or [claim_of(pod) for pod in old.adopted]
     return DeployClusterOutputs(
         change=change,

@@ -173,6 +173,17 @@ def _routing(lengths: Mapping[str, float], settings: Mapping[str, str]) -> list[
     delay = lengths.get("routed", 0.0)
     if delay < 1.0:
         return []
+    if settings.get("router_notifications") == "ON":
+        return [
+            Advice(
+                title="Check that the Router receives Group Replication notifications",
+                finding=f"The Router took {delay:.1f} s to route to the new primary, although it has notifications "
+                "enabled and should not wait for its ttl.",
+                change="Allow connections from the Routers to the X Protocol port (33060) of every member.",
+                gain_seconds=None,
+                price="Each Router keeps an X Protocol connection to each member.",
+            )
+        ]
     ttl = settings.get("router_ttl", "")
     try:
         ttl_is_short = float(ttl) <= ROUTER_TTL_SECONDS

@@ -11,6 +11,7 @@ from steps.faults.fault import Fault, FaultContext
 from steps.kube.client import Kube
 from steps.kube.declared import read_declarations
 from steps.locks.cluster_lock import ClusterLock, locked_message, read
+from steps.mysql.cluster_set import ClusterSet
 from steps.mysql.connection import root_credentials
 from steps.mysql.topology import Topology
 from steps.mysql.waiting import read_settled_cluster
@@ -46,6 +47,7 @@ class DrillFacts:
     pending: Sequence[str] = ()
     comparison: MemberComparison = field(default_factory=MemberComparison)
     declared_refusal: str = ""
+    cluster_set: ClusterSet = field(default_factory=ClusterSet)
 
     @property
     def production(self) -> bool:
@@ -67,8 +69,8 @@ def kill_switch_message(drills: str | None) -> str:
 
 def refusals(facts: DrillFacts, fault: Fault) -> list[str]:
     """Return all reasons not to inject `fault`, each with a remedy. An empty list means that the drill is safe."""
-    reasons = []
     cluster, topology = facts.cluster, facts.topology
+    reasons = facts.cluster_set.replica_refusals(cluster, "the test clients cannot write: drill the primary cluster")
     if facts.declared_refusal:
         reasons.append(facts.declared_refusal)
     elif facts.labels.get(ALLOWED_LABEL) != "allowed":
@@ -168,6 +170,7 @@ def read_facts(
         pending=snapshot.pending.reasons(),
         comparison=compare_members(snapshot.topology, credentials),
         declared_refusal=declarations.drill_refusal(cluster),
+        cluster_set=snapshot.cluster_set,
     )
     return facts, FaultContext(kube, cluster, credentials, workflow)
 

@@ -15,6 +15,7 @@ from steps.errors import Refused, Temporary
 from steps.faults.evidence import Target
 from steps.faults.fault import Fault, FaultContext
 from steps.faults.samples import pod_sample
+from steps.mysql.cluster_set import read_cluster_set
 from steps.mysql.connection import SERVER_PORT, query, session
 from steps.mysql.topology import Member, Topology
 
@@ -112,6 +113,10 @@ def read_settings(context: FaultContext, primary: Member) -> dict[str, str]:
         settings = {str(row[0]): str(row[1]) for row in query(connection, sql)}
         if ttls := sorted(set(_published(connection, "ttl"))):
             settings["router_ttl"] = ttls[-1]
+        # Router enables notifications by default if it is bootstrapped against a ClusterSet.
+        notifications = set(_published(connection, "use_gr_notifications"))
+        if notifications <= {"True", "1"} and (notifications or read_cluster_set(connection).role != "none"):
+            settings["router_notifications"] = "ON"
     return settings
 
 

@@ -14,10 +14,10 @@ from typing import Any
 
 from steps.dumps.layout import FOLDER
 from steps.dumps.name_pattern import NamePattern, split_name
-from steps.dumps.server_schema import SYSTEM_USERS
 from steps.errors import BadParameters
 from steps.kube.client import CLUSTER_LABEL, Object
 from steps.mysql.connection import quoted
+from steps.mysql.operator_accounts import FIXED_NAMES
 from steps.s3.settings import Settings
 
 API = "mysql.oracle.com/v2"
@@ -79,9 +79,7 @@ def new_mysqlbackup(
         workflow: Name of the requesting workflow, or empty.
         administrator: The cluster's administrator account. Like the operator's accounts, it is excluded from the dump.
     """
-    # The operator cannot exclude accounts by wildcard, so system accounts with generated names end up in the dump.
-    # System accounts in a dump are harmless, because a restore skips them.
-    users = [user for user in (*SYSTEM_USERS, administrator) if "*" not in user]
+    users = [*FIXED_NAMES, administrator, *options.get("excludeUsers", ())]
     prefix = settings.prefix + FOLDER
     s3 = {"bucketName": settings.bucket, "prefix": prefix, "config": secret_name(name), "profile": PROFILE}
     if settings.endpoint:

@@ -12,6 +12,7 @@ from steps.dumps.name_pattern import NamePattern, quote_if_needed, suggestion
 from steps.dumps.scope import ExistingObjects
 from steps.errors import BadParameters
 from steps.mysql.connection import query
+from steps.mysql.operator_accounts import FIXED_NAMES, is_internal
 
 SYSTEM_SCHEMAS = (
     "information_schema",
@@ -25,18 +26,7 @@ SYSTEM_SCHEMAS = (
     "tiphys",
 )
 """Internal schemas of MySQL, the operator and Tiphys. They are not backed up, because every cluster has its own."""
-SYSTEM_USERS = (
-    "mysql.*",
-    "mysql_innodb_cluster_*",
-    "mysqladmin",
-    "mysqlbackup",
-    "mysqlhealthchecker",
-    "mysqlmetrics",
-    "mysqlrouter",
-    "localroot",
-    "tiphys_binlogs",
-)
-"""Internal accounts of MySQL, the operator and Tiphys. They are not backed up, because every cluster has its own."""
+SYSTEM_USERS = FIXED_NAMES
 
 TABLES_PER_QUERY = 200
 """Maximum number of tables per `information_schema` query, because a schema may have tens of thousands of tables."""
@@ -53,12 +43,14 @@ class Selection:
         exclude: Patterns to exclude. They take precedence over `include`.
         exclude_users: Patterns of user names to exclude in addition to the system accounts.
         system_schemas: Schemas that are always excluded.
+        operator_accounts: Names of the operator's and the Routers' accounts, or empty if they are unknown.
     """
 
     include: tuple[str, ...] = ()
     exclude: tuple[str, ...] = ()
     exclude_users: tuple[str, ...] = ()
     system_schemas: tuple[str, ...] = SYSTEM_SCHEMAS
+    operator_accounts: tuple[str, ...] = field(default=(), kw_only=True)
 
     @cached_property
     def _included(self) -> tuple[NamePattern, ...]:
@@ -82,7 +74,9 @@ class Selection:
         return self.schema(schema) and (not self.include or any(p.has_schema(schema) for p in self._included))
 
     def user(self, name: str) -> bool:
-        return not any(fnmatchcase(name, p) for p in (*SYSTEM_USERS, *self.exclude_users))
+        return not is_internal(name, self.operator_accounts) and not any(
+            fnmatchcase(name, p) for p in self.exclude_users
+        )
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from steps.mysql.connection import query
+from steps.mysql.operator_accounts import names_on_server
 
 INITIAL = {"lower_case_table_names": "0", "innodb_page_size": "16384"}
 """Variables that are fixed when the data directory is initialized, with MySQL's default values."""
@@ -64,6 +65,7 @@ class SourceSettings:
         components: URNs of the installed components.
         privileges: All privileges that the server supports, in upper case, including those of plugins and components.
         functions: Functions that plugins and components have registered.
+        operator_accounts: User names of the operator's and the Routers' accounts, which a copy must not receive.
     """
 
     variables: Mapping[str, str] = field(default_factory=dict)
@@ -71,6 +73,7 @@ class SourceSettings:
     components: tuple[str, ...] = ()
     privileges: tuple[str, ...] = ()
     functions: tuple[str, ...] = ()
+    operator_accounts: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         return asdict(self)
@@ -89,7 +92,8 @@ class SourceSettings:
             name: Plugin(str(plugin["kind"]), str(plugin["library"]))
             for name, plugin in record.get("plugins", {}).items()
         }
-        lists = (tuple(map(str, record.get(key, ()))) for key in ("components", "privileges", "functions"))
+        keys = ("components", "privileges", "functions", "operator_accounts")
+        lists = (tuple(map(str, record.get(key, ()))) for key in keys)
         return cls(variables, plugins, *lists)
 
 
@@ -101,11 +105,13 @@ def read_variables(connection: Any, names: Collection[str]) -> dict[str, str]:
     return dict(query(connection, sql, list(names)))
 
 
-def read_settings(connection: Any) -> SourceSettings:
+def read_settings(connection: Any, operator_accounts: Collection[str] = ()) -> SourceSettings:
+    """Read a server's settings. Account names are recorded only if those in the cluster's Secrets are given."""
     return SourceSettings(
         read_variables(connection, DEFAULTS),
         {name: Plugin(kind, library) for name, kind, library in query(connection, _PLUGINS)},
         tuple(urn for (urn,) in query(connection, "SELECT component_urn FROM mysql.component ORDER BY component_id")),
         tuple(sorted(row[0].upper() for row in query(connection, "SHOW PRIVILEGES"))),
         tuple(name for (name,) in query(connection, _FUNCTIONS)),
+        tuple(sorted({*operator_accounts, *names_on_server(connection)})) if operator_accounts else (),
     )

@@ -15,6 +15,8 @@ MEND = "run set-config to apply spec.mycnf, or add settings=NAME=VALUE to apply 
 _PER_MEMBER = re.compile(
     r"(.*_)?(port|socket|pid_file|bind_address|dir|datadir|basedir|tmpdir|file|path|basename|index|directories)"
     r"|server_(id|uuid)|hostname|report_.*|gtid_(executed|purged|owned)|(super_)?read_only|offline_mode"
+    # MySQL Shell persists this in a ClusterSet, so it is ON only on members that have restarted since they joined.
+    r"|skip_(replica|slave)_start"
     r"|version.*|build_id|innodb_version|log_error|log_bin|relay_log|ssl_.*|admin_.*|secure_.*|timestamp"
     r"|auto_increment_(offset|increment)|group_replication_(local_address|group_seeds|member_weight|bootstrap_group)"
 )

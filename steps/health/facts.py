@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from steps.mysql.cluster_set import ClusterSet
 from steps.mysql.operator_work import PendingWork
 from steps.mysql.topology import Member, Topology
 
@@ -82,6 +83,7 @@ class Facts:
     restores: Sequence[OpenRestore] = ()
     each_router: Mapping[str, Route] = field(default_factory=dict)
     pending: PendingWork = field(default_factory=PendingWork)
+    cluster_set: ClusterSet = field(default_factory=ClusterSet)
 
     @property
     def writers_by_mode(self) -> tuple[Member, ...]:

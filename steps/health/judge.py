@@ -30,6 +30,7 @@ class Inspection:
         config: The copy of ``spec.mycnf`` in the cluster's ConfigMap, or None if it could not be read.
         config_error: Reason why the ConfigMap could not be read.
         declaration: Findings about the cluster's entry in ConfigMap tiphys-clusters.
+        accounts: Findings about the operator and Router accounts of other clusters.
     """
 
     facts: Facts
@@ -43,6 +44,7 @@ class Inspection:
     archiving: Archiving = field(default_factory=Archiving)
     comparison: MemberComparison = field(default_factory=MemberComparison)
     declaration: Sequence[Finding] = ()
+    accounts: Sequence[Finding] = ()
 
 
 BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
@@ -93,6 +95,7 @@ DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
     "recovery": lambda inspection: judge_recovery(inspection.servers),
     "XA transactions": lambda inspection: judge_prepared(inspection.servers),
     "declaration": lambda inspection: list(inspection.declaration),
+    "accounts": lambda inspection: list(inspection.accounts),
 }
 """The health checks that need all collected data (an `Inspection`), keyed by the subject that each one examines."""
 

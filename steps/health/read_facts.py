@@ -62,7 +62,9 @@ def read_facts_of_snapshot(
     expected_routers = int((snapshot.cluster["spec"].get("router") or {}).get("instances", 0))
     status = (snapshot.cluster.get("status") or {}).get("cluster") or {}
     writes = reads = None
-    if expected_routers:
+    # The Routers of a replica cluster send clients to the primary cluster, so their routes say nothing about this one.
+    check_routes = not snapshot.cluster_set.is_replica
+    if expected_routers and check_routes:
         try:
             address = kube.service_address(cluster)
         except NotFound as error:
@@ -90,8 +92,11 @@ def read_facts_of_snapshot(
         abandoned_pods={name_of(pod): release_command(pod) for pod in snapshot.servers if abandoning_finalizers(pod)},
         restores=restores,
         pending=snapshot.pending,
+        cluster_set=snapshot.cluster_set,
         each_router={
-            pod: read_route(ip, ROUTER_RW_PORT, credentials, timeout) for pod, ip in sorted(ready.items()) if ip
+            pod: read_route(ip, ROUTER_RW_PORT, credentials, timeout)
+            for pod, ip in sorted(ready.items())
+            if ip and check_routes
         },
     )
 

@@ -21,6 +21,8 @@ def judge_routers(facts: Facts) -> list[Finding]:
         )
     elif facts.routers_wanted:
         findings.append(Finding("routers", OK, f"{facts.routers_ready} of {facts.routers_wanted} ready"))
+    skipped = facts.cluster_set.replica_refusals(facts.name, "its Routers' routes were not checked")
+    findings += [Finding("writes", OK, reason) for reason in skipped]
     primaries = {member.id for member in facts.writers_by_mode}
     if facts.topology.primary:
         primaries = {facts.topology.primary.id}

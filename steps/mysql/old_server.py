@@ -10,6 +10,7 @@ from steps.kube.client import Kube
 from steps.kube.errors import Invalid, NotFound
 from steps.mysql.connection import SERVER_PORT, Credentials, close, connect
 from steps.mysql.innodbcluster import new_password
+from steps.mysql.operator_accounts import create_admin_statements
 
 USER = "localroot"
 """The socket-only superuser account that the operator creates on each server (9.1.0-2.2.2, sidecar_main.py)."""
@@ -129,6 +130,8 @@ class OldServer:
         # On the server that bootstraps the group, write DROP SCHEMA to the binary log, so that new members replay it.
         logged = f"SET sql_log_bin = {int(starts_group)}"
         self.run(*_UNLOGGED, logged, f"DROP SCHEMA IF EXISTS {METADATA}")
+        # Operator 9.3 and later give the account a new name in each cluster, so the old data may lack it.
+        self.run(*_UNLOGGED, *create_admin_statements(operator.user))
         self.set_password(operator)
 
     def copy(self, source: OldServer, gtids: str) -> str:

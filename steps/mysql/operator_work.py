@@ -18,12 +18,12 @@ from dataclasses import dataclass
 from steps.errors import StepError
 from steps.kube.client import Object
 from steps.kube.pods import name_of
-from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.cluster_set import NO_METADATA as NO_METADATA
+from steps.mysql.cluster_set import query_metadata
+from steps.mysql.connection import SERVER_PORT, Credentials, session
 from steps.mysql.topology import Member, Topology
 
 INSTANCES_SQL = "SELECT mysql_server_uuid FROM mysql_innodb_cluster_metadata.instances"
-NO_METADATA = (1049, 1146)
-"""MySQL errors for an unknown schema and an unknown table."""
 
 CREATION_ANNOTATION = "kopf.zalando.org/on_pod_create"
 """Annotation that kopf (the operator's framework) keeps on a new pod until the pod's creation handler has finished."""
@@ -88,14 +88,7 @@ def read_pending_work(
 
 def registered_servers(member: Member, credentials: Credentials, timeout: float) -> frozenset[str]:
     """Return the server UUIDs in a member's copy of the cluster metadata. Raise StepError if it is unreadable."""
-    import mysql.connector
-
     with session(
         member.address, SERVER_PORT, credentials, what=member.pod, timeout=timeout, read_timeout=timeout
     ) as connection:
-        try:
-            return frozenset(str(row[0]) for row in query(connection, INSTANCES_SQL))
-        except mysql.connector.Error as error:
-            if error.errno in NO_METADATA:
-                return frozenset()
-            raise
+        return frozenset(str(row[0]) for row in query_metadata(connection, INSTANCES_SQL))

@@ -69,8 +69,10 @@ def require_settled(snapshot: ClusterSnapshot, pod: str) -> None:
     because that repairs the cluster.
 
     Raises:
-        Refused: The operator has pending operations.
+        Refused: The operator has pending operations, or the cluster is a replica cluster.
     """
+    if reasons := snapshot.cluster_set.switch_refusals(snapshot.topology.cluster):
+        raise Refused.because(reasons)
     pending = snapshot.pending
     if pending.reasons() and (pod in pending.unregistered or not pending.primary_unregistered):
         raise Refused.because(pending.reasons())

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from steps.errors import BadParameters, Temporary, TimedOut
 from steps.kube.client import Kube, Object
 from steps.kube.pods import backoff_reason, is_ready, name_of, why_not_ready
 from steps.log import log
+from steps.mysql.cluster_set import ClusterSet, cluster_set_of
 from steps.mysql.connection import Credentials
 from steps.mysql.operator_work import PendingWork, read_pending_work
 from steps.mysql.topology import Topology, majority_topology, read_views, server_addresses
@@ -49,6 +50,7 @@ class ClusterSnapshot:
 
     Attributes:
         pending: The operator's pending operations on the servers.
+        cluster_set: The cluster's role in a ClusterSet. Only `read_settled_cluster` reads it.
     """
 
     cluster: Object
@@ -56,6 +58,7 @@ class ClusterSnapshot:
     routers: list[Object]
     topology: Topology
     pending: PendingWork = field(default_factory=PendingWork)
+    cluster_set: ClusterSet = field(default_factory=ClusterSet)
 
     @property
     def ready_routers(self) -> int:
@@ -136,7 +139,7 @@ def read_settled_cluster(
         if reasons != logged:
             log("condition-unmet", goal=f"{cluster}: {goal}", missing="; ".join(reasons))
             logged = reasons
-    return snapshot
+    return replace(snapshot, cluster_set=cluster_set_of(snapshot.topology, credentials))
 
 
 def wait_until(

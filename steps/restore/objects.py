@@ -12,6 +12,7 @@ from steps.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
 from steps.errors import StepError, Temporary
 from steps.log import Progress, log
 from steps.mysql.connection import query, quoted, refuses_statement, translate_error
+from steps.mysql.operator_accounts import is_internal
 from steps.restore.adapt_program import with_reads_sql_data, without_version_comment
 from steps.restore.adapt_table import for_target, needs_innodb, needs_own_key, with_invisible_key
 from steps.restore.indexes import DeferredIndexes
@@ -26,8 +27,6 @@ the default, strict mode, is assumed.
 """
 
 _NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
-_SYSTEM_ACCOUNTS = ("mysql.", "mysql_innodb_cluster_", "mysql_router")
-"""Name prefixes of the internal accounts of MySQL, the operator and Router, which are not restored."""
 
 
 def create_tables(
@@ -146,15 +145,16 @@ def create_events(connection: Any, plan: RestorePlan, missing: MissingObjects) -
     run_statements(connection, "@.post.sql", statements(plan.after))
 
 
-def missing_accounts(connection: Any, plan: RestorePlan) -> list[str]:
-    """Return the dump's accounts (``'user'@'host'``) that the server does not have."""
-    existing = {(str(user), str(host).lower()) for user, host in query(connection, "SELECT user, host FROM mysql.user")}
+def restorable_accounts(plan: RestorePlan) -> list[str]:
+    """Return the dump's accounts (``'user'@'host'``), except for the internal ones of the source cluster."""
     named = dict.fromkeys(s.name for s in statements(plan.users) if s.kind == "user")
-    return [
-        name
-        for name in named
-        if (account := _parse_account(name)) not in existing and not account[0].startswith(_SYSTEM_ACCOUNTS)
-    ]
+    return [name for name in named if not is_internal(_parse_account(name)[0], plan.settings.operator_accounts)]
+
+
+def missing_accounts(connection: Any, plan: RestorePlan) -> list[str]:
+    """Return the dump's restorable accounts that the server does not have."""
+    existing = {(str(user), str(host).lower()) for user, host in query(connection, "SELECT user, host FROM mysql.user")}
+    return [name for name in restorable_accounts(plan) if _parse_account(name) not in existing]
 
 
 def _parse_account(name: str) -> tuple[str, str]:

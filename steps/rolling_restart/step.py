@@ -297,6 +297,7 @@ def _restart_options(
 def refusals(snapshot: ClusterSnapshot, workflow: str, *, measure: bool, allow_outage: bool = False) -> list[str]:
     """Return the reasons not to start a rolling restart now."""
     reasons = reasons_not_to_restart(snapshot, allow_outage=allow_outage) + lock_refusals(snapshot.cluster, workflow)
+    reasons += snapshot.cluster_set.switch_refusals(snapshot.topology.cluster)
     if measure and not snapshot.ready_routers:
         reasons.append(
             "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"

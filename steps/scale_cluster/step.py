@@ -117,6 +117,8 @@ def scale_cluster(
     scale_plan = plan(current, servers, routers, allow_outage=allow_outage, delete_claims=delete_claims)
     if any(action.kind in MEMBER_ACTIONS for action in scale_plan.actions):
         scale_plan = replace(scale_plan, refusals=(*before.pending.reasons(), *scale_plan.refusals))
+    if any(action.kind == "move-primary" for action in scale_plan.actions):
+        scale_plan = replace(scale_plan, refusals=(*before.cluster_set.switch_refusals(cluster), *scale_plan.refusals))
     lock = cluster_lock.read(before.cluster)
     # Refuse if a different runbook holds the cluster lock, even if that runbook runs in this workflow.
     # Taking over another runbook's lock and releasing it would discard the rollback state stored in the lock.

@@ -11,6 +11,7 @@ from typing import Any
 import click
 
 from steps.declare import option, parameter, step, target_options
+from steps.dumps.source_settings import TRANSACTION_LIMIT
 from steps.errors import BadParameters, Refused, StepError, Temporary
 from steps.health.read_servers import read_server
 from steps.kube import client
@@ -113,6 +114,10 @@ def set_config(
         guards += [
             f"a restart is needed for {static}, and {why}" for why in too_few_servers(snapshot.topology.expected)
         ]
+    if config_survey.plan.restarts:
+        guards += snapshot.cluster_set.switch_refusals(cluster)
+    if any(setting.name == TRANSACTION_LIMIT for setting in requested or ()):
+        guards += snapshot.cluster_set.replica_refusals(cluster, f"MySQL Shell keeps {TRANSACTION_LIMIT} at 0: omit it")
     log("plan-made", cluster=cluster, changes=_changed_names(config_survey.plan), restarts=config_survey.plan.restarts)
     planned = (
         _outputs(config_survey, describe_dry_run(config_survey, [*guards, *config_survey.refusals], cluster))

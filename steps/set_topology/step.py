@@ -122,6 +122,7 @@ def set_topology(
     lock, record = cluster_lock.read_annotation(resource), multi_primary.read(resource)
     obstacles = findings(group, target) if group.mode is not target else []
     reasons = [
+        *(snapshot.cluster_set.multi_primary_refusals(cluster) if is_multi else ()),
         *(snapshot.pending.reasons() if is_multi else ()),
         *(str(finding) for finding in unaccepted(obstacles, accepted)),
     ]

@@ -108,7 +108,7 @@ def preflight(
     snapshot = read_settled_cluster(kube, cluster, credentials)
     # Pass `allow_outage=True` to skip the cluster size check, which is done separately below.
     reasons = reasons_not_to_restart(snapshot, allow_outage=True)
-    reasons += lock_refusals(snapshot.cluster, workflow)
+    reasons += lock_refusals(snapshot.cluster, workflow) + snapshot.cluster_set.switch_refusals(cluster)
     if request.measure and not snapshot.ready_routers:
         reasons.append(
             "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"

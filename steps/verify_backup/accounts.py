@@ -12,6 +12,7 @@ from steps.dumps.metadata import RestorePlan
 from steps.dumps.row_reader import SESSION_SQL
 from steps.mysql.connection import query
 from steps.restore.grants import object_of_grant, split_grant
+from steps.restore.objects import restorable_accounts
 from steps.verify_backup.definitions import describe_difference, objects_of
 
 PASSWORD_HASH = re.compile(r" AS (0x[0-9A-F]+|'(?:[^'\\]|''|\\.)*')", re.IGNORECASE)
@@ -34,7 +35,7 @@ def compare_accounts(connection: Any, plan: RestorePlan, known: Iterable[str] = 
     objects = {(schema.lower(), name.lower()) for schema, kind, name, _ in objects_of(plan) if kind != "schema"}
     tables = {(table.meta.schema.lower(), table.meta.table.lower()): table.ddl for table in plan.tables}
     differences = []
-    for name in sorted(expected.keys() & actual.keys()):
+    for name in sorted(actual.keys() & restorable_accounts(plan)):
         (old, old_grants), (new, new_grants) = expected[name], actual[name]
         if (before := PASSWORD_HASH.sub("", old)) != (after := PASSWORD_HASH.sub("", new)):
             differences.append(f"account {name} {describe_difference(before, after)}")

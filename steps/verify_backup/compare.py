@@ -70,17 +70,24 @@ class SourceComparison:
         archive: The binlog archive to replay on top of the backup.
         copy: The scratch cluster's primary.
         live: Returns the addresses and credentials of the source's servers.
+        operator_accounts: The operator's and the Routers' accounts that the backup records.
 
     Attributes:
         result: The findings so far. They stay valid if `run` raises an error.
     """
 
     def __init__(
-        self, archive: Archive, backup: Backup, copy: Target, live: LiveCluster, options: CompareOptions
+        self,
+        archive: Archive,
+        backup: Backup,
+        copy: Target,
+        live: LiveCluster,
+        options: CompareOptions,
+        operator_accounts: tuple[str, ...] = (),
     ) -> None:
         self._archive, self._backup, self._copy = archive, backup, copy
         self._live, self._options = live, options
-        self._selection = Selection()
+        self._selection = Selection(operator_accounts=operator_accounts)
         self._settled: dict[ObjectName, TableVersion] = {}
         self._rows: dict[ObjectName, int] = {}
         self._differences: dict[tuple[str, ...], Difference] = {}
@@ -141,8 +148,8 @@ class SourceComparison:
                     "Finish the upgrade, and verify a new backup."
                 )
             wait_until_applied(server, credentials, history.group, archived)
-            users = (credentials.user, self._copy.credentials.user, history.administrator, "mysql_router*")
-            self._selection = Selection(exclude=self._backup.exclude, exclude_users=users)
+            users = (credentials.user, self._copy.credentials.user, history.administrator)
+            self._selection = replace(self._selection, exclude=self._backup.exclude, exclude_users=users)
             limiter = RateLimiter(options.rate_limit * 1e6)
             return read_source(
                 server, credentials, self._selection, self._settled, parallel=options.parallel, limiter=limiter

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from steps.dumps import layout
-from steps.dumps.ddl_reader import create_table, statements
+from steps.dumps.ddl_reader import create_table
 from steps.dumps.histograms import read_histograms
 from steps.dumps.manifest import File, Manifest
 from steps.dumps.metadata import RestorePlan, TablePlan
@@ -24,7 +24,7 @@ from steps.errors import StepError, Temporary
 from steps.log import Progress, log
 from steps.mysql.connection import NO_CLIENT_LIMITS, query, quoted, session, translate_error
 from steps.report.text import join_names
-from steps.restore.objects import missing_accounts
+from steps.restore.objects import missing_accounts, restorable_accounts
 from steps.restore.rows import Target
 from steps.verify_backup.record import ObjectCounts, TableResult
 
@@ -262,7 +262,7 @@ def compare_names(connection: Any, plan: RestorePlan, source: Source) -> list[Ob
             found[kind] |= {f"{schema.name}: {name}" for name in actual[kind]}
     schemas = {schema.name for schema in plan.schemas}
     known = {str(row[0]) for row in query(connection, "SELECT schema_name FROM information_schema.schemata")}
-    accounts = {s.name for s in statements(plan.users) if s.kind == "user"}
+    accounts = set(restorable_accounts(plan))
     lost = set(missing_accounts(connection, plan))
     kinds = [_kind("schemas", schemas, schemas & known)]
     kinds += [_kind(kind, expected[kind], found[kind]) for kind in expected]

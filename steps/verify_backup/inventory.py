@@ -23,6 +23,7 @@ from steps.dumps.server_schema import (
 )
 from steps.dumps.table_definition import read_exact_definition
 from steps.mysql.connection import query, quoted
+from steps.mysql.operator_accounts import names_on_server
 from steps.verify_backup.accounts import parse_accounts
 from steps.verify_backup.definitions import read_collations, show_definition
 
@@ -95,7 +96,9 @@ def read_inventory(connection: Any, selection: Selection) -> Inventory:
     # Use cached table statistics, which are only needed to report progress. Refreshing them would open every table.
     query(connection, "SET SESSION information_schema_stats_expiry = DEFAULT")
     catalog = read_schemas(connection, selection)
-    accounts = read_accounts(connection, selection)
+    # The selection has the names of the source's operator and Router accounts, but a scratch cluster has its own.
+    own = names_on_server(connection)
+    accounts = [account for account in read_accounts(connection, selection) if account[0] not in own]
     second = {(as_text(user), as_text(host)) for user, host in query(connection, _SECOND_PASSWORD)}
     return Inventory(
         tables={ObjectName("table", item.schema, item.name): item for schema in catalog for item in schema.tables},

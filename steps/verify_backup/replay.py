@@ -18,7 +18,9 @@ from steps.binlogs.spans import belongs_to, gtids_of, span_of
 from steps.binlogs.stream import follow
 from steps.declare import artifact, input_file, option, outputs_folder, step
 from steps.dumps.catalog import Backup, finished_backups
+from steps.dumps.layout import backup_prefix
 from steps.dumps.leases import read_lease
+from steps.dumps.manifest import MANIFEST, Manifest
 from steps.errors import StepError, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
@@ -107,7 +109,9 @@ def check_archive(
             return rpo
         recovery = ScratchRecovery(extent.archive, backup, scratch)
         if compare:
-            comparison = SourceComparison(extent.archive, backup, scratch, live, compare)
+            manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
+            accounts = manifest.settings.operator_accounts
+            comparison = SourceComparison(extent.archive, backup, scratch, live, compare, accounts)
             comparison.run(recovery.advance)
         if recovery.result.transactions is None:
             recovery.advance()

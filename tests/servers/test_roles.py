@@ -40,6 +40,7 @@ ACCOUNTS_BY_MODULE = {
     "alerts/new_primary.py": [RUNBOOKS],
     "undo_transaction/step.py": [RUNBOOKS],
     "archive_binlogs/step.py": ["tiphys-binlogs"],
+    "mysql/operator_accounts.py": [RUNBOOKS, BACKUPS, UPGRADES, VERIFICATIONS],
     "schedule_binlogs/step.py": [SCHEDULES],
     "schedule_binlogs/runs.py": [SCHEDULES],
     "schedule_binlogs/idle.py": [SCHEDULES, REAP],

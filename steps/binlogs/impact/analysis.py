@@ -79,8 +79,10 @@ class _Pass:
 
     def __init__(self, plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints) -> None:
         self._plan, self._refused, self._script = plan, copy.refused, Script()
+        self._script.operator_accounts = dump.settings.operator_accounts
         self._catalog = Catalog(plan.backup.exclude, hints, self._script, plan.only)
-        accounts = Selection(exclude_users=(copy.administrator, plan.archive.history.administrator))
+        administrators = (copy.administrator, plan.archive.history.administrator)
+        accounts = Selection(exclude_users=administrators, operator_accounts=dump.settings.operator_accounts)
         self._statements = Statements(self._catalog, accounts.user, copy.fold_case)
         self._rows = RowChanges(self._catalog)
         load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)

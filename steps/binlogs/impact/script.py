@@ -105,6 +105,7 @@ class Script:
         definitions: The definition of each table after the replay, or None if it is unknown. Views are not listed.
         triggers: The lowercase trigger names of each table after the replay.
         lacking: Tables that must be added to the plan's `only` for a correct result.
+        operator_accounts: The operator's and the Routers' accounts that the backup records.
     """
 
     rules: dict[Name, list[tuple[Position, RowRule]]] = field(default_factory=dict)
@@ -116,6 +117,7 @@ class Script:
     definitions: dict[Name, Definition | None] = field(default_factory=dict)
     triggers: dict[Name, set[str]] = field(default_factory=dict)
     lacking: set[Name] = field(default_factory=set)
+    operator_accounts: tuple[str, ...] = ()
 
     @property
     def conflicting(self) -> GtidSet:

@@ -55,18 +55,18 @@ def save_baseline(connection: Any, manifest: Manifest, gtids: GtidSet, administr
     query(connection, f"CREATE SCHEMA {SCHEMA} CHARACTER SET utf8mb4")
     query(connection, f"CREATE TABLE {TABLE} (id INT PRIMARY KEY, item LONGTEXT NOT NULL)")
     head = ["backup", manifest.name, manifest.server_version, str(gtids), manifest.settings.to_json()]
-    items = enumerate([head, *_definitions(connection, administrator)])
+    selection = Selection(exclude_users=(administrator,), operator_accounts=manifest.settings.operator_accounts)
+    items = enumerate([head, *_definitions(connection, selection)])
     while batch := list(islice(items, _BATCH_ROWS)):
         values = [value for number, item in batch for value in (number, json.dumps(item))]
         query(connection, f"INSERT INTO {TABLE} VALUES {', '.join(['(%s, %s)'] * len(batch))}", values)
 
 
-def _definitions(connection: Any, administrator: str) -> Iterator[list[Any]]:
+def _definitions(connection: Any, selection: Selection) -> Iterator[list[Any]]:
     def show(what: str) -> str:
         text = query(connection, f"SHOW CREATE {what}")[0][1]
         return text.decode(errors="replace") if isinstance(text, bytes | bytearray) else str(text)
 
-    selection = Selection(exclude_users=(administrator,))
     for schema in read_schemas(connection, selection):
         name = quoted(schema.name)
         yield ["schema", schema.name, show(f"SCHEMA {name}"), list(schema.views)]

@@ -7,15 +7,16 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from steps.dumps.ddl_writer import sql_account
 from steps.dumps.manifest import Manifest
 from steps.errors import StepError, Temporary
 from steps.log import log
+from steps.mysql.cluster_set import METADATA as METADATA
+from steps.mysql.cluster_set import read_cluster_set
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.operator_accounts import ARCHIVER, create_admin_statements, drop_statement, unused_generated_accounts
 from steps.restore.disabled_events import alter_event, read_events
 from steps.restore.rows import Target
 
-METADATA = "mysql_innodb_cluster_metadata"
 _INCOMPATIBLE = frozenset({*range(3864, 3874), 1021, 1114, 3675})
 """CLONE errors that a retry cannot fix: a mismatched version, platform or setting, a missing plugin, or a full disk."""
 _SHELL_CHANNELS = ("mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__")
@@ -23,12 +24,9 @@ _SHELL_CHANNELS = ("mysqlsh.test", "__mysql_innodb_cluster_creating_cluster__")
 
 They must be kept, because creating the group fails if `mysqlsh.test` is removed.
 """
-_FOREIGN_ACCOUNTS = rf"""
-SELECT user, host FROM mysql.user WHERE (user LIKE 'mysql\_innodb\_cluster\_%' OR user = 'tiphys_binlogs')
-AND CAST(user AS BINARY) NOT IN (
-  SELECT CAST(user AS BINARY) FROM performance_schema.replication_connection_configuration
-  UNION SELECT CAST(COALESCE(attributes->>'$.recoveryAccountUser', '') AS BINARY) FROM {METADATA}.instances)
-"""
+_FAILOVER_SOURCES = (
+    "SELECT channel_name, managed_name FROM performance_schema.replication_asynchronous_connection_failover_managed"
+)
 
 
 def hold_back(connection: Any) -> None:
@@ -84,6 +82,25 @@ def remove_channels(connection: Any) -> None:
             log("channel-removed-after-clone", channel=channel)
 
 
+def undo_replica_role(connection: Any) -> None:
+    """Let the server become a writable primary even if it cloned a replica cluster of a ClusterSet.
+
+    MySQL Shell keeps a replica cluster read-only by disabling a member action, which is stored with the data.
+
+    Raises:
+        Temporary: Group Replication is starting or stopping.
+    """
+    import mysql.connector
+
+    actions = "SELECT name, event FROM performance_schema.replication_group_member_actions WHERE NOT enabled"
+    for action in query(connection, actions):
+        try:
+            query(connection, "SET GLOBAL read_only = OFF")
+            query(connection, "SELECT group_replication_enable_member_action(%s, %s)", action)
+        except mysql.connector.Error as error:
+            raise Temporary(f"the member action {action[0]} cannot be enabled yet: {error}") from error
+
+
 def accepts(address: str, credentials: Credentials) -> bool:
     """Return whether a server accepts the credentials. Raise Temporary if the server is unavailable."""
     try:
@@ -99,13 +116,15 @@ def admit_operator(connection: Any, operator: Credentials) -> None:
     """Drop the source's cluster metadata, and set the password of the operator's account.
 
     The operator's sidecar normally does both, but not if it restarts after the clone. In that case it finds the
-    source's metadata and reports the server as configured, although the operator's account still has the source's
-    password. The password is set last, because the operator starts working as soon as it can log in.
+    source's metadata and reports the server as configured, although the operator's account is missing or has the
+    source's password. The password is set last, because the operator starts working as soon as it can log in.
     """
     ((was_read_only,),) = query(connection, "SELECT @@super_read_only")
     query(connection, "SET SESSION sql_log_bin = 0")
     query(connection, "SET GLOBAL super_read_only = OFF")
     query(connection, f"DROP SCHEMA IF EXISTS {METADATA}")
+    for statement in create_admin_statements(operator.user):
+        query(connection, statement)
     query(connection, "ALTER USER %s@'%' IDENTIFIED BY %s", [operator.user, operator.password])
     if was_read_only:
         query(connection, "SET GLOBAL super_read_only = ON")
@@ -120,9 +139,14 @@ def remove_source_state(target: Target, manifest: Manifest) -> None:
     enabled = {tuple(event) for event in (manifest.physical or {}).get("enabledEvents", ())}
     with target.session() as connection:
         remove_channels(connection)
-        query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
-        for account in query(connection, _FOREIGN_ACCOUNTS):
-            query(connection, f"DROP USER {sql_account(account)}")
+        for source in query(connection, _FAILOVER_SOURCES):
+            query(connection, "SELECT asynchronous_connection_failover_delete_managed(%s, %s)", source)
+        # MySQL Shell persists skip_replica_start in a ClusterSet. In other clusters, only `hold_back` has set it.
+        if read_cluster_set(connection).role == "none":
+            query(connection, "RESET PERSIST IF EXISTS skip_replica_start")
+        archivers = query(connection, "SELECT CAST(user AS CHAR), host FROM mysql.user WHERE user = %s", [ARCHIVER])
+        if accounts := [*unused_generated_accounts(connection), *archivers]:
+            query(connection, drop_statement(accounts))
         for event in read_events(connection) if "enabledEvents" in (manifest.physical or {}) else ():
             # A secondary reports an event as REPLICA_SIDE_DISABLED, unless it created the event as the primary.
             # The backup may come from a secondary, so read from its manifest which scheduled events were enabled.

@@ -28,6 +28,7 @@ from steps.log import Progress, log
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
 from steps.mysql.innodbcluster import new_password, pod_name
 from steps.mysql.old_volumes import MOST_SERVERS, leftover_claims
+from steps.mysql.operator_accounts import revoke_foreign_access
 from steps.mysql.source_spec import lookup
 from steps.mysql.topology import server_addresses
 from steps.mysql.waiting import is_rejected
@@ -289,6 +290,7 @@ def _advance(
         if not backup.released.is_set():
             recipient.hold_back(connection)
             backup.released.set()
+        recipient.undo_replica_role(connection)
         if lookup(cluster, "status", "createTime"):
             return (
                 "the group has no primary" if query(connection, "SELECT @@read_only")[0][0] else Target(address, root)
@@ -312,6 +314,7 @@ def _take_over(kube: Kube, cluster: Object, backup: PhysicalBackup, target: Targ
         gtids = cloned_gtids(manifest, executed(connection))
         save_baseline(connection, manifest, gtids, target.credentials.user)
     recipient.remove_source_state(target, manifest)
+    revoke_foreign_access(kube, name_of(cluster), target.host, target.credentials, manifest.settings.operator_accounts)
     if manifest.settings.variables.get("partial_revokes") == "ON":
         allow_partial_revokes(target)
     values = kube.secret(secret)

@@ -1,0 +1,178 @@
+"""Tests that a copy does not accept the passwords of its source's operator and Routers."""
+
+from dataclasses import replace
+
+import mysql.connector
+import pytest
+from apiserver_help import object_of
+from backup_server import alone
+from binlog_help import sql
+from mysql_group import REPLICATION, ROOT
+
+from steps.backup import operator_backup
+from steps.dumps import server_schema
+from steps.dumps.catalog import read_catalog
+from steps.dumps.layout import backup_prefix
+from steps.dumps.metadata import read_plan
+from steps.dumps.mysqlbackup import new_mysqlbackup
+from steps.dumps.source import S3Source
+from steps.health.accounts import check_accounts
+from steps.mysql.connection import Credentials, query, session
+from steps.mysql.operator_accounts import create_admin_statements, names_in_secrets, revoke_foreign_access
+from steps.restore.load import restore_from
+from steps.restore.physical import recipient
+from steps.restore.rows import Target
+from steps.s3.settings import Settings
+from steps.verify_backup.accounts import compare_accounts
+from steps.verify_backup.compare import CompareOptions
+from steps.verify_backup.content import compare_names
+from steps.verify_backup.replay import check_archive
+
+SOURCE = ("mysqladmin-SjnfUeNLKR", "mysqlrouter-jYgOdCxzqn")
+OWN = ("mysqladmin-0wnAdmin00", "mysqlrouter-0wnRouter0")
+SHELL = "mysql_innodb_cs_3e8"
+SIMILAR = ["mysqladmin-reports", "mysqlrouter-2", "mysql_innodb_cluster_reports", "mysql_router_stats"]
+LOOKALIKE = "mysqladmin-reporting1"
+
+
+def create(server, *users, password="source"):
+    sql(server, *(f"CREATE USER `{user}` IDENTIFIED BY '{password}'" for user in users))
+
+
+def as_operator(server, names, password="source"):
+    """Create the accounts that operator 9.3 creates, and let root grant PROXY as it can in the operator's clusters."""
+    with mysql.connector.connect(unix_socket=str(server.folder / "s"), user="root", use_pure=True) as connection:
+        query(connection, "SET sql_log_bin = 0")
+        query(connection, "GRANT PROXY ON ''@'' TO root@'%' WITH GRANT OPTION")
+    admin, router = names
+    create(server, admin, router, password=password)
+    sql(server, *create_admin_statements(admin), f"GRANT SELECT, EXECUTE ON {recipient.METADATA}.* TO `{router}`")
+
+
+def accepted(server, *users):
+    return [user for user in users if recipient.accepts(server.address, Credentials(user, "source"))]
+
+
+def restore(source, name, copy):
+    dump = S3Source(source.bucket, backup_prefix(name))
+    restore_from(dump, Target(copy.address, ROOT), name=name, only=[], take_gtids=True, invisible_key=True)
+    return dump
+
+
+def back_up_as_earlier_release(source, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(server_schema, "is_internal", lambda user, _: user.startswith("mysql."))
+        return source.back_up()
+
+
+@pytest.fixture
+def shop(source, copy):
+    """A source and an empty copy, each with the accounts of its own operator."""
+    as_operator(source.primary, SOURCE)
+    create(source.primary, SHELL, "mysqlbackup", *SIMILAR, LOOKALIKE)
+    as_operator(copy, OWN, "own")
+    create(copy, SHELL, password="own")
+    sql(copy, f"DROP USER {REPLICATION.user}")
+    return source
+
+
+@pytest.fixture(scope="module")
+def secrets(kube):
+    for name, values in {
+        "privsecrets": {"clusterAdminUsername": OWN[0]},
+        "router": {"routerUsername": OWN[1]},
+        "backup": {"backupUsername": "mysqlbackup", "backupPassword": "own"},
+    }.items():
+        kube.create("secrets", object_of("Secret", f"demo-{name}", stringData=values))
+    return kube
+
+
+@pytest.mark.parametrize("recorded", [True, False])
+def test_restore_and_replay_omit_only_the_operators_accounts_and_verify(shop, copy, monkeypatch, recorded):
+    name = shop.back_up(operator_accounts=SOURCE) if recorded else back_up_as_earlier_release(shop, monkeypatch)
+    dump = restore(shop, name, copy)
+    plan = read_plan(dump)
+    assert (plan.settings.operator_accounts, SOURCE[0] in plan.users) == ((SOURCE, False) if recorded else ((), True))
+    with Target(copy.address, ROOT).session() as connection:
+        assert not [counts.bad for counts in compare_names(connection, plan, dump) if counts.bad]
+        assert compare_accounts(connection, plan, [ROOT.user]) == []
+    shop.commit(f"DROP USER `{SOURCE[1]}`", f"CREATE USER `{SOURCE[1]}` IDENTIFIED BY 'source'")
+    shop.commit("SET gtid_next = 'AUTOMATIC:mysqlsh'", f"ALTER USER {SHELL} IDENTIFIED BY 'source'")
+    shop.commit(f"GRANT SELECT ON app.* TO `{LOOKALIKE}`")
+    (backup,) = read_catalog(shop.bucket).latest(shop.name, "tiphys")
+    with shop.archiving():
+        found = check_archive(
+            shop.bucket, backup, Target(copy.address, ROOT), lambda: (shop.addresses, ROOT), CompareOptions()
+        )
+    assert found.comparison.snapshots and not found.problem and not found.comparison.differences, found
+    expected = [*SIMILAR, LOOKALIKE] if recorded else SIMILAR
+    assert accepted(copy, *SOURCE, SHELL, "mysqlbackup", *SIMILAR, LOOKALIKE) == expected
+
+
+def test_new_backup_of_an_exposed_copy_does_not_pass_the_accounts_on(shop, copy):
+    as_operator(shop.primary, ("mysqladmin-EarlierOne", "mysqlrouter-EarlierOne"))
+    restore(shop, shop.back_up(operator_accounts=SOURCE), copy)
+    assert accepted(copy, "mysqladmin-EarlierOne", "mysqlrouter-EarlierOne", LOOKALIKE) == [LOOKALIKE]
+
+
+def test_check_reports_accounts_that_an_earlier_release_restored(shop, copy, secrets, monkeypatch):
+    topology = alone(copy.address)
+    assert not check_accounts(secrets, topology, ROOT, 30)
+    monkeypatch.setattr("steps.restore.objects.is_internal", lambda user, _: False)
+    restore(shop, back_up_as_earlier_release(shop, monkeypatch), copy)
+    assert accepted(copy, *SOURCE) == list(SOURCE)
+    (finding,) = check_accounts(secrets, topology, ROOT, 30)
+    assert finding.severity == "warning"
+    sql(copy, finding.run.partition("run: ")[2])
+    assert accepted(copy, *SOURCE, LOOKALIKE) == [LOOKALIKE]
+    assert not check_accounts(secrets, topology, ROOT, 30)
+    assert not check_accounts(secrets, replace(topology, cluster="no-secrets"), ROOT, 30)
+
+
+@pytest.mark.parametrize("earlier", [SOURCE, ("mysqladmin", "mysqlrouter")])
+def test_copy_of_data_files_rejects_the_earlier_passwords(source, secrets, earlier):
+    server, generated = source.primary, [SHELL, "mysql_innodb_cluster_1001", "mysql_router1_a1b2c3d", "tiphys_binlogs"]
+    as_operator(server, earlier)
+    sql(server, "DROP USER tiphys_binlogs")
+    create(server, *generated, "mysqlbackup", "mysql_innodb_cluster_1000", *SIMILAR, LOOKALIKE)
+    operator = Credentials(OWN[0], "own")
+    with session(server.address, 3306, ROOT) as connection:
+        recipient.admit_operator(connection, operator)
+    sql(
+        server,
+        f"CREATE SCHEMA {recipient.METADATA}",
+        *(
+            f"CREATE TABLE {recipient.METADATA}.{table} (id INT PRIMARY KEY, attributes JSON)"
+            for table in ("instances", "clusters", "routers")
+        ),
+        f"INSERT INTO {recipient.METADATA}.instances"
+        " VALUES (1, JSON_OBJECT('recoveryAccountUser', 'mysql_innodb_cluster_1000'))",
+    )
+    recipient.remove_source_state(Target(server.address, ROOT), type("Manifest", (), {"physical": None}))
+    revoke_foreign_access(secrets, "demo", server.address, ROOT)
+    kept = ["mysql_innodb_cluster_1000", *SIMILAR, LOOKALIKE]
+    assert accepted(server, *earlier, *generated, "mysqlbackup", *kept) == kept
+    assert recipient.accepts(server.address, Credentials("mysqlbackup", "own"))
+    with session(server.address, 3306, operator) as connection:
+        query(connection, "CREATE USER by_the_operator")
+
+
+def test_operator_dump_excludes_the_internal_accounts_by_name(shop, secrets, monkeypatch):
+    requests = []
+
+    def stop(kube, bucket, settings, request, **options):
+        requests.append(request)
+        raise InterruptedError
+
+    monkeypatch.setattr(operator_backup, "back_up", stop)
+    environment = {"S3_BUCKET": "tests", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
+    topology = alone(shop.primary.address)
+    with pytest.raises(InterruptedError):
+        operator_backup.back_up_by_operator(
+            secrets, topology, ROOT, shop.bucket, environment, include=(), exclude=(), parallel=1
+        )
+    (request,) = requests
+    assert set(request.source.operator_accounts) == {*names_in_secrets(secrets, "demo"), *SOURCE}
+    resource = new_mysqlbackup("b", "demo", Settings(bucket="tests"), request.options, "", "root")
+    excluded = resource["spec"]["backupProfile"]["dumpInstance"]["dumpOptions"]["excludeUsers"]
+    assert {user.strip("'") for user in excluded} & {*SOURCE, SHELL, *SIMILAR, LOOKALIKE} == {*SOURCE, SHELL}
