@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from types import SimpleNamespace
 from typing import Any, cast
 
+import mysql.connector
 import pytest
 from mysql_group import ROOT, SCHEMA, Server, mysql_group
 from platform_help import own_subnet
@@ -89,7 +90,11 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
                 "GRANT ALL ON *.* TO mysqladmin@'%' WITH GRANT OPTION",
             )
             off = ("SET sql_log_bin=0", "SET @was=@@super_read_only", "SET GLOBAL super_read_only=OFF")
-            run_sql(server, *off, *make, "SET GLOBAL super_read_only=@was")
+            # Only root@localhost can grant PROXY, which the operator gives to localroot.
+            proxy = "GRANT PROXY ON ''@'' TO localroot@localhost WITH GRANT OPTION"
+            with mysql.connector.connect(unix_socket=str(server.folder / "s"), user="root", use_pure=True) as root:
+                for statement in (*off, *make, proxy, "SET GLOBAL super_read_only=@was"):
+                    query(root, statement)
         first, last = found
         run_sql(
             first, "CREATE SCHEMA kept", "CREATE TABLE kept.t (id INT PRIMARY KEY)", "INSERT INTO kept.t VALUES (1)"
