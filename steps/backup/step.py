@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from contextlib import nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -32,6 +32,7 @@ from steps.kube import client
 from steps.kube.declared import with_declared
 from steps.log import log
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
+from steps.mysql.operator_accounts import names_in_secrets
 from steps.mysql.source_spec import SourceSpec
 from steps.mysql.topology import QUEUES_SQL, Member, Topology, read_topology
 from steps.parameters import OBJECT_NAME, Text
@@ -170,6 +171,7 @@ def backup(
             )
             return _outputs(manifest, seconds)
         selection = Selection(split_patterns(include), split_patterns(exclude), (credentials.user,))
+        selection = replace(selection, operator_accounts=names_in_secrets(kube, cluster))
         with fail_on_sigterm() if method == PHYSICAL else nullcontext():
             manifest, seconds = back_up(
                 topology,
@@ -247,7 +249,8 @@ def back_up(
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
         events = read_enabled_events(connection)
         histograms = {} if physical else read_histograms(connection)
-        settings = read_settings(connection)
+        settings = read_settings(connection, selection.operator_accounts)
+    selection = replace(selection, operator_accounts=settings.operator_accounts)
     source = choose_source(topology, queues, server)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))

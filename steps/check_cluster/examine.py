@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from steps.binlogs.divergence import compare_members
+from steps.health.accounts import check_accounts
 from steps.health.backup_limit import read_backup_limit
 from steps.health.backup_status import backup_status
 from steps.health.binlogs import read_archiving
@@ -73,6 +74,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         archiving=read_archiving(resource, backups),
         comparison=compare_members(snapshot.topology, credentials),
         declaration=judge_declaration(declarations, snapshot.cluster),
+        accounts=check_accounts(kube, snapshot.topology, credentials, timeout),
     )
 
 

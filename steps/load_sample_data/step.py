@@ -13,6 +13,7 @@ from steps.kube import client
 from steps.load_sample_data.data import MIN_ROWS, plan_blocks
 from steps.load_sample_data.load import DataSet, choose_action, count_rows, create_schema, inspect_schema, load
 from steps.log import log, progress
+from steps.mysql.cluster_set import require_writable
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
 from steps.mysql.replication_wait import wait_until_applied
 from steps.mysql.topology import Topology, read_topology
@@ -73,6 +74,7 @@ def load_sample_data(
     topology = read_topology(kube, cluster, credentials=credentials)
     if topology.primary is None:
         raise Temporary(f"{cluster} has no primary to write to: {topology.summary()}. Run check-cluster.")
+    require_writable(topology, credentials)
     return fill(topology, credentials, schema, DataSet(rows, seed), parallel=parallel, replace=replace)
 
 

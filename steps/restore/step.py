@@ -17,6 +17,7 @@ from steps.errors import BadParameters, Incomplete, Refused, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.log import log
+from steps.mysql.cluster_set import require_writable
 from steps.mysql.connection import Credentials, query, root_credentials
 from steps.mysql.innodbcluster import DEFAULT_REQUEST
 from steps.mysql.replication_wait import wait_until_applied
@@ -248,6 +249,7 @@ def wait_for_primary(kube: Kube, cluster: str, credentials: Credentials, seconds
     """
     for _ in (attempts := poll(seconds, interval=2)):
         topology = read_topology(kube, cluster, credentials=credentials)
+        require_writable(topology, credentials)
         release_servers(kube, topology, credentials)
         primary = topology.primary
         # Use the primary's own view, because other members still list a failed primary for a few seconds.

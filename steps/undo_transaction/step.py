@@ -17,6 +17,7 @@ from steps.kube import client
 from steps.kube.client import Kube, Object
 from steps.kube.declared import with_declared
 from steps.locks.hold import hold_lock, lock_refusals
+from steps.mysql.cluster_set import require_writable
 from steps.mysql.connection import root_credentials
 from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
 from steps.mysql.topology import read_topology
@@ -168,6 +169,7 @@ def _undo(kube: Kube, resource: Object, request: Request) -> Result:
         topology = read_topology(kube, name, credentials=credentials)
         if topology.primary is None:
             raise Temporary(f"Cluster {name} currently has no primary: {topology.summary()}")
+        require_writable(topology, credentials)
         return topology.primary.address
 
     created, keyring = parse_time(resource["metadata"]["creationTimestamp"]), Keyring.read(os.environ)

@@ -14,6 +14,7 @@ from steps.errors import Refused, StepError, Temporary
 from steps.faults.registry import FAULTS
 from steps.health.judge import judge_facts
 from steps.health.read_facts import read_facts
+from steps.load_sample_data.step import load_sample_data
 from steps.mysql.cluster_set import METADATA, ClusterSet, read_cluster_set, require_writable
 from steps.mysql.connection import session
 from steps.mysql.operator_accounts import foreign_accounts
@@ -22,6 +23,7 @@ from steps.mysql.topology import read_topology
 from steps.mysql.waiting import read_settled_cluster
 from steps.restore.physical import recipient
 from steps.restore.rows import Target
+from steps.restore.step import find_primary
 from steps.rolling_restart.step import refusals as restart_refusals
 from steps.set_config.step import set_config
 from steps.set_topology.step import set_topology
@@ -106,6 +108,8 @@ def test_replica_cluster_refuses_writes_and_planned_switches(cluster, join):
     watch = archive_step._ClusterWatch(cluster, snapshot.cluster, str)
     for refused in (
         lambda: require_writable(snapshot.topology, ROOT),
+        lambda: find_primary(cluster, "demo"),
+        lambda: load_sample_data.function("tiphys", "demo", schema="s", rows=10, seed=1, parallel=1, replace=False),
         lambda: require_settled(snapshot, "demo-0"),
         lambda: archive_step._archive(cluster, None, watch, None, 1),
         lambda: run(set_config, "--settings=group_replication_transaction_size_limit=1000000"),

@@ -242,6 +242,7 @@ def test_wait_for_primary_skips_unreachable_and_read_only_primaries(monkeypatch:
         ]
     )
     monkeypatch.setattr(restore, "read_topology", lambda *_, **__: next(seen))
+    monkeypatch.setattr(restore, "require_writable", lambda *_: None)
     kube: Any = None
     assert restore.wait_for_primary(kube, "demo", Credentials("root", "x")) == "127.98.0.9"
     with pytest.raises(Temporary, match="no primary that accepts writes"):
