@@ -13,7 +13,8 @@ run, which shows what would be deleted and which rule keeps each remaining backu
 
 These backups are always kept: the newest one, the newest that passed verification, the newest that has not failed
 verification, and any that is being read. Rules that are left empty are taken from the cluster's annotation
-`tiphys.dev/prune-backups` (such as `keep-daily=14 keep-monthly=12`), or else from the defaults.
+`tiphys.dev/prune-backups` (such as `keep-daily=14 keep-monthly=12`), from its last value if it has disappeared, or else
+from the defaults. Backups of other installations are kept unless `adopt` names their owner.
 
 Archived binlogs from before the oldest kept backup are also deleted. A run waits only for other prune runs on the same
 cluster. Backups, restores and drills do not wait for it.

@@ -16,17 +16,19 @@ from steps.backup.workers import Reader, ReaderStopped, TableTask, TaskQueue
 from steps.backup.writer import BackupWriter
 from steps.dumps import ddl_writer, layout
 from steps.dumps.base_names import BaseNames
-from steps.dumps.catalog import NAMESPACE_FIELD, OPERATOR_REQUESTS
+from steps.dumps.catalog import OPERATOR_REQUESTS
 from steps.dumps.columns import decoders
 from steps.dumps.encryption import Cipher, Keyring
 from steps.dumps.histograms import read_histograms
 from steps.dumps.manifest import Manifest
+from steps.dumps.origin import origin_fields
 from steps.dumps.row_reader import TableSource
 from steps.dumps.scope import read_existing_objects
 from steps.dumps.server_schema import SchemaInfo, Selection, TableInfo, check_include, read_accounts, read_schemas
 from steps.dumps.source_settings import SourceSettings, read_settings
 from steps.dumps.stored_columns import read_time_zone
 from steps.errors import Temporary
+from steps.kube.installation import installation_id
 from steps.log import log, progress
 from steps.s3.bucket import Bucket, ObjectExists
 
@@ -120,7 +122,7 @@ def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions
                 writer.claim(layout.INSTANCE_SQL)
             # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
             if cipher:
-                writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps({NAMESPACE_FIELD: order.namespace}))
+                writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps(origin_fields(order.namespace)))
             _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
             moment.check()
             manifest = _manifest(writer, moment, order, catalog, names)
@@ -307,7 +309,7 @@ def _instance(
             "dumper": f"{options.dumper} - for MySQL {version_number}",
             "version": layout.VERSION,
             "origin": "dumpInstance",
-            NAMESPACE_FIELD: options.namespace,
+            **origin_fields(options.namespace),
             "options": {"bytesPerChunk": str(options.bytes_per_chunk), "threads": len(snapshot.readers)},
             "schemas": [schema.name for schema in catalog],
             "basenames": {schema.name: names[(schema.name,)] for schema in catalog},
@@ -383,6 +385,7 @@ def _manifest(
         omitted=tuple(f"{schema.name}.{view}" for schema in catalog for view in schema.broken_views),
         settings=options.settings or read_settings(snapshot.control),
         cluster_spec=options.cluster_spec,
+        owner=installation_id(),
     )
     for base in owner:
         manifest.chunks(base)

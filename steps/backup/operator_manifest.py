@@ -20,6 +20,7 @@ from steps.dumps.manifest import MANIFEST, File, Manifest
 from steps.dumps.metadata import RestorePlan, read_plan
 from steps.dumps.source import S3Source, Source, Stream, read_all
 from steps.dumps.source_settings import SourceSettings
+from steps.kube.installation import installation_id
 from steps.log import log, progress
 from steps.mysql.connection import quoted
 from steps.s3.bucket import Bucket
@@ -103,6 +104,7 @@ def write_manifest(bucket: Bucket, name: str, origin: Origin, *, parallel: int =
         exclude=origin.exclude,
         settings=origin.settings,
         cluster_spec=origin.cluster_spec,
+        owner=installation_id(),
     )
     bucket.put(layout.backup_prefix(name) + MANIFEST, manifest.dump())
     log("dump-verified", backup=name, files=len(files), bytes=manifest.size, rows=manifest.rows)

@@ -16,11 +16,13 @@ from steps.backup.dump import check_objects
 from steps.backup.rate_limit import RateLimiter
 from steps.backup.writer import BackupWriter
 from steps.dumps import layout
-from steps.dumps.catalog import NAMESPACE_FIELD, OPERATOR_REQUESTS
+from steps.dumps.catalog import OPERATOR_REQUESTS
 from steps.dumps.encryption import SECRET, Cipher, Keyring
 from steps.dumps.manifest import PHYSICAL, Manifest
+from steps.dumps.origin import origin_fields
 from steps.dumps.source_settings import SourceSettings, read_settings
 from steps.errors import Refused, StepError, Temporary
+from steps.kube.installation import installation_id
 from steps.log import Progress, log
 from steps.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
 from steps.physical import donor_session
@@ -106,7 +108,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
         # To detect such a name collision, check that this backup's placeholder is the only file in the folder.
         if len(bucket.keys(prefix)) > 1:
             raise Temporary(taken)
-        writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps({NAMESPACE_FIELD: options.namespace}))
+        writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps(origin_fields(options.namespace)))
         recording = _record(writer, credentials, options)
         with _dial(credentials, options) as connection:
             after, end = _gtid_executed(connection), datetime.now(UTC)
@@ -133,6 +135,7 @@ def write_physical_backup(bucket: Bucket, credentials: Credentials, options: Phy
             gtid_after=after,
             physical=replace(recording, encrypted_tablespaces=encrypted, credentials=root.seal(cipher)).to_json()
             | {"enabledEvents": sorted(options.enabled_events)},
+            owner=installation_id(),
         )
         check_objects(bucket, prefix, manifest)
         writer.end(manifest)

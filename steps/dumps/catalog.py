@@ -14,10 +14,11 @@ from typing import Any
 from steps.dumps.json_head import head_of
 from steps.dumps.layout import FOLDER, InvalidDump, backup_prefix, loads
 from steps.dumps.manifest import FORMAT, FORMATS, MANIFEST, PHYSICAL, NotADump, is_physical_manifest
-from steps.dumps.origin import BACKUP_NAME, NAMESPACE_FIELD, OPERATOR_REQUESTS, origin_of
+from steps.dumps.origin import BACKUP_NAME, NAMESPACE_FIELD, OPERATOR_REQUESTS, OWNER_FIELD, origin_of, read_origin
 from steps.dumps.source import S3Source
 from steps.dumps.verifications import FAIL, PASS, VERIFICATIONS, Verification, latest_of, parse_time, read_verifications
 from steps.errors import BadParameters, StepError, Temporary
+from steps.kube.installation import installation_id
 from steps.log import log
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.s3.inventory import CONCURRENCY, OpenUpload, list_objects, list_uploads, server_time
@@ -66,6 +67,9 @@ class Backup:
         omitted: Broken views that were left out.
         verification_unreadable: Whether S3 refused to return a verification record, so the verdict may be wrong.
         unprefixed: Whether the backup is stored outside the bucket's prefix.
+        owner: ID of the installation that made the backup, or an empty string if it is unknown.
+        foreign: Whether `latest` skips the backup, because it may be another installation's and the cluster has backups
+            that are more likely ours.
     """
 
     name: str
@@ -86,6 +90,8 @@ class Backup:
     verification_unreadable: bool = False
     unprefixed: bool = False
     gtid_after: str = ""
+    owner: str = ""
+    foreign: bool = False
 
     @property
     def physical(self) -> bool:
@@ -122,6 +128,7 @@ class UnfinishedBackup:
         ours: Whether Tiphys started the backup. Other dumps by MySQL Shell or the operator must not be deleted.
         namespace: Namespace that started the backup, or an empty string if it is unknown.
         unprefixed: Whether the backup is stored outside the bucket's prefix.
+        owner: ID of the installation that started the backup, or an empty string if it is unknown.
     """
 
     name: str
@@ -132,6 +139,7 @@ class UnfinishedBackup:
     ours: bool = True
     namespace: str = ""
     unprefixed: bool = False
+    owner: str = ""
 
 
 @dataclass(frozen=True)
@@ -143,12 +151,14 @@ class Catalog:
         backups: Finished backups, newest snapshot first.
         unfinished: Unfinished backups, newest first.
         unreadable: Error by backup name for each tiphys.json that is damaged, archived, access-denied or too new.
+        installation: ID of our installation, or an empty string if it is unknown.
     """
 
     at: datetime
     backups: list[Backup]
     unfinished: list[UnfinishedBackup] = field(default_factory=list)
     unreadable: dict[str, str] = field(default_factory=dict)
+    installation: str = ""
 
     def of(self, cluster: str, namespace: str) -> list[Backup]:
         """Return the finished backups of one cluster, newest snapshot first."""
@@ -158,13 +168,14 @@ class Catalog:
         """Return the backups of a cluster that `backup=latest` may choose from.
 
         Partial backups (made with `include`) are returned only if the cluster has no full backup. Physical backups are
-        returned only if `physical` is true.
+        returned only if `physical` is true. Backups of other installations are returned only if ours has none.
         """
-        backups = [backup for backup in self.of(cluster, namespace) if physical or not backup.physical]
+        backups = [backup for backup in self.of(cluster, namespace) if not backup.foreign]
+        backups = [backup for backup in backups if physical or not backup.physical]
         return [backup for backup in backups if not backup.include] or backups
 
 
-def read_catalog(bucket: Bucket, *, leftovers: bool = True) -> Catalog:
+def read_catalog(bucket: Bucket, *, leftovers: bool = True, installation: str | None = None) -> Catalog:
     """List the backups in a bucket.
 
     If the same name exists both under the bucket's key prefix and outside it, only the prefixed backup is listed.
@@ -172,12 +183,14 @@ def read_catalog(bucket: Bucket, *, leftovers: bool = True) -> Catalog:
     Args:
         leftovers: Whether to include unfinished backups. This takes one extra request per unfinished backup, and one to
             list the multipart uploads.
+        installation: ID of our installation. The default is that of the running step.
 
     Raises:
         Temporary: S3 is unavailable.
         StepError: S3 refused the listing, or denied access to every backup.
     """
-    catalog, refused, own = Catalog(server_time(bucket), []), set[str](), bucket.own
+    installation = installation_id() if installation is None else installation
+    catalog, refused, own = Catalog(server_time(bucket), [], installation=installation), set[str](), bucket.own
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         verified = pool.submit(read_verifications, own, refused)
         folders = own.folders(f"{FOLDER}/")
@@ -197,7 +210,26 @@ def read_catalog(bucket: Bucket, *, leftovers: bool = True) -> Catalog:
                     catalog.unfinished.extend(replace(backup, unprefixed=True) for backup in unfinished)
     catalog.backups.sort(key=lambda item: (item.begin, item.name), reverse=True)
     catalog.unfinished.sort(key=lambda item: item.newest, reverse=True)
-    return catalog
+    return replace(catalog, backups=_mark_foreign(catalog.backups, installation))
+
+
+def _mark_foreign(backups: list[Backup], installation: str) -> list[Backup]:
+    """Set `foreign` on all backups of each cluster except those that are most likely ours.
+
+    Those are the backups that record our installation, or else those under our prefix, or else all. Backups without an
+    owner under our prefix count like ours, unless another installation has written there too.
+    """
+    by_cluster: dict[tuple[str, str], list[Backup]] = {}
+    for backup in backups:
+        by_cluster.setdefault((backup.namespace, backup.cluster), []).append(backup)
+    preferred: set[str] = set()
+    for group in by_cluster.values():
+        ours = [backup for backup in group if installation and backup.owner == installation]
+        inside = [backup for backup in group if not backup.unprefixed]
+        if all(backup.owner in ("", installation) for backup in inside):
+            ours += inside
+        preferred.update(backup.name for backup in ours or inside or group)
+    return [backup if backup.name in preferred else replace(backup, foreign=True) for backup in backups]
 
 
 def _read_manifests(
@@ -315,6 +347,7 @@ def parse_backup(name: str, document: Mapping[str, Any], verification: Verificat
             exclude=tuple(str(item) for item in document.get("exclude") or ()),
             omitted=tuple(str(item) for item in document.get("omitted") or ()),
             gtid_after=str(document.get("gtidAfter") or ""),
+            owner=str(document.get("owner") or ""),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error
@@ -338,8 +371,10 @@ def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...])
     if backup_prefix(name) + MANIFEST in keys or not (objects or uploads):
         return None  # The backup was finished or deleted after the bucket was listed.
     newest = max([*(item.modified for item in objects), *(item.begun for item in uploads)])
-    ours, namespace = origin_of(bucket, name, keys)
-    return UnfinishedBackup(name, newest, sum(item.size for item in objects), keys, uploads, ours, namespace)
+    ours, fields = read_origin(bucket, name, keys)
+    namespace, owner = (str(fields.get(key) or "") for key in (NAMESPACE_FIELD, OWNER_FIELD))
+    size = sum(item.size for item in objects)
+    return UnfinishedBackup(name, newest, size, keys, uploads, ours, namespace, owner=owner)
 
 
 def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False) -> S3Source:
@@ -358,8 +393,10 @@ def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, ph
         for name, reason in catalog.unreadable.items():
             log("backup-unreadable", backup=name, why=reason)
         if candidates := catalog.latest(cluster, namespace, physical=physical):
+            if (owner := candidates[0].owner) and catalog.installation not in ("", owner):
+                log("warning-given", message=f"`latest` is a backup of installation {owner}, as this one has none.")
             return S3Source(bucket, backup_prefix(candidates[0].name))
-        if skipped := catalog.of(cluster, namespace):
+        if skipped := catalog.latest(cluster, namespace, physical=True):
             raise NotADump(skipped[0].name)
         raise StepError(
             f"{bucket.url(FOLDER)}/ contains no finished backup of {namespace}/{cluster}. Set backup=NAME to "

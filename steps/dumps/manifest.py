@@ -87,6 +87,7 @@ class Manifest:
         gtid_after: For a physical backup, the donor's GTID set after the copy. The copied data contains all of
             `gtid_executed` and nothing beyond `gtid_after`.
         physical: The description of a physical backup (see :class:`steps.physical.stored.Recording`), or None.
+        owner: ID of the writing installation (see :mod:`steps.kube.installation`). Older backups have none.
     """
 
     name: str
@@ -111,6 +112,7 @@ class Manifest:
     cluster_spec: Any = None
     gtid_after: str = ""
     physical: dict[str, Any] | None = None
+    owner: str = ""
 
     @property
     def rows(self) -> int:
@@ -141,6 +143,7 @@ class Manifest:
                 "name": self.name,
                 "cluster": self.cluster,
                 "namespace": self.namespace,
+                **({"owner": self.owner} if self.owner else {}),
                 "server": self.server,
                 "pod": self.pod,
                 "serverVersion": self.server_version,
@@ -222,6 +225,7 @@ class Manifest:
                 cluster_spec=document.get("innodbCluster"),
                 gtid_after=str(document["gtidAfter"]) if is_physical else "",
                 physical=dict(document[PHYSICAL]) if is_physical else None,
+                owner=str(document.get("owner") or ""),
             )
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise InvalidDump(

@@ -23,7 +23,7 @@ from steps.binlogs.archive import HISTORY, START, STATUS, Archive, read_archive
 from steps.binlogs.documents import FOLDER, DamagedArchive
 from steps.binlogs.spans import belongs_to, gtids_of
 from steps.dumps import layout
-from steps.dumps.catalog import BACKUP_NAME, Backup, read_catalog
+from steps.dumps.catalog import BACKUP_NAME, Backup, Catalog, read_catalog
 from steps.log import Progress, log, progress
 from steps.prune_backups.ownership import Ownership
 from steps.prune_backups.piece_listing import objects_of_history, objects_of_pieces
@@ -67,7 +67,14 @@ class _Needs:
 
 
 def prune_binlogs(
-    bucket: Bucket, namespace: str, cluster: str, *, created: datetime | None, dry_run: bool, gone: Collection[str] = ()
+    bucket: Bucket,
+    namespace: str,
+    cluster: str,
+    *,
+    created: datetime | None,
+    dry_run: bool,
+    gone: Collection[str] = (),
+    ownership: Ownership | None = None,
 ) -> list[PrunedHistory]:
     """Prune the archived binlogs of every cluster, current or deleted, that has had the name `cluster`.
 
@@ -75,34 +82,38 @@ def prune_binlogs(
         created: Creation time of the cluster that currently has this name, or None if there is none.
         dry_run: Count the objects without deleting them.
         gone: Backups that a dry run treats as already deleted.
+        ownership: The ownership from before the backups were pruned. By default it is read from the bucket.
     """
     folders = sorted(bucket.folders(f"{FOLDER}/{namespace}/{cluster}/"))
     if not folders:
         return []
-    needs, now = _read_needs(bucket, namespace, cluster, gone)
+    catalog = read_catalog(bucket)
+    ownership = ownership or Ownership(bucket, catalog, namespace, cluster)
+    needs = _read_needs(bucket, catalog, ownership, gone)
     results = [
-        _Pruner(bucket, f"{namespace}/{cluster}/{folder}", now, dry_run).run(needs, created) for folder in folders
+        _Pruner(bucket, f"{namespace}/{cluster}/{folder}", catalog.at, dry_run).run(needs, created, ownership)
+        for folder in folders
     ]
     for result in results:
         log("binlogs-pruned", dry_run=dry_run, **vars(result))
     return results
 
 
-def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[str]) -> tuple[_Needs, datetime]:
-    catalog = read_catalog(bucket)
+def _read_needs(bucket: Bucket, catalog: Catalog, ownership: Ownership, gone: Collection[str]) -> _Needs:
+    namespace, cluster = ownership.namespace, ownership.cluster
     needs = _Needs([backup for backup in catalog.of(cluster, namespace) if backup.name not in gone])
     unfinished = {backup.name for backup in catalog.unfinished}
-    ownership = Ownership(bucket, catalog, namespace)
     settled = {
         *gone,
         *(backup.name for backup in catalog.backups),
         *(backup.name for backup in catalog.unfinished if not backup.ours),
         *(backup.name for backup in catalog.unfinished if backup.namespace not in ("", namespace)),
-        # Ignore abandoned backups with no known owner. They are never removed, so they would pin binlogs forever.
+        # Ignore abandoned backups that are not ours. They are never removed, so they would pin binlogs forever.
         *(
             backup.name
             for backup in catalog.unfinished
-            if catalog.at - backup.newest >= GRACE and not ownership.owns(backup.namespace, backup.unprefixed)
+            if catalog.at - backup.newest >= GRACE
+            and not ownership.owns(backup.namespace, backup.unprefixed, backup.owner, backup.newest)
         ),
     }
     # Also list the backup folders, because the catalog can miss a backup that finishes while the catalog is being read.
@@ -111,7 +122,7 @@ def _read_needs(bucket: Bucket, namespace: str, cluster: str, gone: Collection[s
         if match and match["cluster"] == cluster and (name in unfinished or bucket.keys(layout.backup_prefix(name))):
             with suppress(ValueError):  # Ignore a name with an invalid date, because Tiphys did not create it.
                 needs.pending[name] = datetime.strptime(name, f"{cluster}-%Y%m%d-%H%M%S").replace(tzinfo=UTC)
-    return needs, catalog.at
+    return needs
 
 
 class _Pruner:
@@ -122,11 +133,19 @@ class _Pruner:
         self._stale_before = now - GRACE
         self._result = PrunedHistory(name)
 
-    def run(self, needs: _Needs, created: datetime | None) -> PrunedHistory:
+    def run(self, needs: _Needs, created: datetime | None, ownership: Ownership) -> PrunedHistory:
         try:
             if self._bucket.keys(self._prefix + TOMBSTONE):
-                self._bucket.each_layer(self._prefix, self._resume_removal, "removed")
-            self._prune(read_archive(self._bucket, self._prefix), needs, created)
+                # Outside the prefix, the deletion may be another installation's. It is ours if we have the history too.
+                is_ours = self._bucket.own.keys(self._prefix + HISTORY) or ownership.record.adopted
+                (self._bucket if is_ours else self._bucket.own).each_layer(
+                    self._prefix, self._resume_removal, "removed"
+                )
+            archive = read_archive(self._bucket, self._prefix)
+            if reason := ownership.why_history_kept(archive, created):
+                self._result.reason = f"skipped: {reason}"
+            else:
+                self._prune(archive, needs, created)
         except ObjectNotFound:
             self._result.reason = self._result.reason or f"skipped because it has no {HISTORY}"
         except DamagedArchive as error:

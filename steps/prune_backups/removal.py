@@ -9,12 +9,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from steps.dumps.catalog import OPERATOR_REQUESTS, UnfinishedBackup
+from steps.dumps.catalog import OPERATOR_REQUESTS, UnfinishedBackup, parse_time, read_catalog
 from steps.dumps.json_head import head_of
 from steps.dumps.layout import DONE, INSTANCE, InvalidDump, backup_prefix
 from steps.dumps.leases import active_leases
 from steps.dumps.manifest import MANIFEST, Manifest
 from steps.log import log
+from steps.prune_backups.ownership import Ownership
 from steps.prune_backups.retention import Decision, RetentionRules
 from steps.s3.bucket import Bucket, ObjectNotFound
 from steps.s3.inventory import OpenUpload, abort_upload, delete_objects, server_time
@@ -37,6 +38,8 @@ class PrunePlan:
         notes: The items that are skipped, each with the reason.
         unprefixed: Names of the finished backups that are stored outside the bucket's prefix.
         unprefixed_objects: Keys of obsolete objects outside the bucket's prefix.
+        foreign: The reason why each finished backup that is not ours is kept, by name. These have no decision.
+        records: Objects to write before anything is deleted, by key.
     """
 
     rules: RetentionRules
@@ -48,6 +51,8 @@ class PrunePlan:
     notes: list[str] = field(default_factory=list)
     unprefixed: set[str] = field(default_factory=set)
     unprefixed_objects: list[str] = field(default_factory=list)
+    foreign: dict[str, str] = field(default_factory=dict)
+    records: dict[str, bytes] = field(default_factory=dict)
 
     @property
     def removed(self) -> list[str]:
@@ -64,6 +69,8 @@ def apply(bucket: Bucket, plan: PrunePlan) -> list[str]:
     Raises:
         Temporary: S3 is unavailable. Call this function again to resume.
     """
+    for key, content in plan.records.items():
+        bucket.put(key, content)
     kept = [name for name in plan.removed if not remove(bucket, name, unprefixed=name in plan.unprefixed)]
     kept += [leftover.name for leftover in plan.leftovers if not _remove_leftover(bucket, leftover)]
     for upload in plan.uploads:
@@ -159,7 +166,7 @@ def _is_whole(bucket: Bucket, name: str, content: bytes) -> bool:
 
 
 def finish_removals(bucket: Bucket, cluster: str, namespace: str, dry_run: bool) -> None:
-    """Finish the deletions that an earlier run started."""
+    """Finish the deletions that an earlier run of this installation started."""
     bucket.each_layer(REMOVING, lambda layer: _finish_removals(bucket, layer, cluster, namespace, dry_run), "removed")
 
 
@@ -176,7 +183,11 @@ def _finish_removals(bucket: Bucket, layer: Bucket, cluster: str, namespace: str
         head = head_of(content)
         if (head.get("cluster"), head.get("namespace")) != (cluster, namespace):
             continue
-        if dry_run:
+        ownership = Ownership(bucket, read_catalog(bucket), namespace, cluster)
+        begin = parse_time(str(head["begin"])) if "begin" in head else None
+        if reason := ownership.why_kept(namespace, layer is bucket.unprefixed, str(head.get("owner") or ""), begin):
+            log("removal-skipped", what=f"{name}: its deletion is unfinished, but {reason}")
+        elif dry_run:
             log("removal-unfinished", backup=name)
         elif backup_prefix(name) + MANIFEST in layer.keys(backup_prefix(name) + MANIFEST):
             # The backup's manifest still exists, so the interrupted prune run deleted nothing. Cancel the deletion.

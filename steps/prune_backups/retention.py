@@ -9,10 +9,40 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from steps.errors import BadParameters
+
+DEFAULTS = "defaults"
+"""The annotation value that selects the default rules."""
+
+
+@dataclass(frozen=True)
+class RuleSource:
+    """The texts from which rules were read.
+
+    Attributes:
+        annotation: The cluster's annotation, which is empty if it is not set, or None if the cluster does not exist.
+        overrides: The run's parameters, in the same format.
+    """
+
+    annotation: str | None
+    overrides: str
+
+    def rules(self, last_annotation: str | None = "") -> RetentionRules:
+        """Return the rules. Without an annotation, `last_annotation` applies, which is None if it is unknown.
+
+        If neither the cluster nor its last annotation is known, no backup expires unless the parameters say so.
+        """
+        text = self.annotation or last_annotation or DEFAULTS
+        rules = RetentionRules(source=self)
+        if self.annotation is None and last_annotation is None and "keep-" not in self.overrides:
+            rules = RetentionRules(0, 0, 0, 0, source=self)
+        elif text.lower() not in (DEFAULTS, "default"):
+            rules = rules.with_text(text, "The annotation tiphys.dev/prune-backups")
+        return rules.with_text(self.overrides, "The parameters")
 
 
 @dataclass(frozen=True)
@@ -26,6 +56,7 @@ class RetentionRules:
         keep_monthly: Number of months for which the month's newest backup is kept.
         max_age_days: Older backups are deleted even if a rule keeps them. 0 means no limit.
         max_count: Maximum number of backups, even if the rules keep more. 0 means no limit.
+        source: The texts that the rules were read from, or None if they were set directly.
     """
 
     keep_last: int = 3
@@ -34,11 +65,12 @@ class RetentionRules:
     keep_monthly: int = 6
     max_age_days: int = 0
     max_count: int = 0
+    source: RuleSource | None = field(default=None, compare=False, repr=False, kw_only=True)
 
     @classmethod
     def names(cls) -> list[str]:
         """Return the rule names in parameter form, such as ``keep-last``."""
-        return [field.name.replace("_", "-") for field in fields(cls)]
+        return [rule.name.replace("_", "-") for rule in fields(cls) if rule.compare]
 
     def with_text(self, text: str, where: str) -> RetentionRules:
         """Return a copy of the rules with overrides such as ``keep-daily=14 keep-monthly=12`` applied.
@@ -50,7 +82,7 @@ class RetentionRules:
         Raises:
             BadParameters: The text is malformed or names an unknown rule.
         """
-        changed: dict[str, int] = {}
+        changed: dict[str, Any] = {}
         for pair in re.split(r"[\s,]+", text.strip()):
             name, _, value = pair.partition("=")
             if pair and (name not in self.names() or not re.fullmatch(r"\d{1,5}", value)):
@@ -63,7 +95,7 @@ class RetentionRules:
         return replace(self, **changed)
 
     def __str__(self) -> str:
-        return " ".join(f"{field.name.replace('_', '-')}={getattr(self, field.name)}" for field in fields(self))
+        return " ".join(f"{name}={getattr(self, name.replace('-', '_'))}" for name in self.names())
 
 
 @dataclass(frozen=True)

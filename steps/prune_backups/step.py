@@ -7,7 +7,8 @@ workflow template keeps two prune runs for the same cluster from overlapping.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -30,10 +31,12 @@ from steps.dumps.layout import FOLDER
 from steps.dumps.leases import active_leases
 from steps.errors import BadParameters
 from steps.log import log
+from steps.parameters import Text
 from steps.prune_backups.binlogs import PrunedHistory, prune_binlogs
 from steps.prune_backups.ownership import Ownership
+from steps.prune_backups.record import UNKNOWN, record_key
 from steps.prune_backups.removal import REMOVING, PrunePlan, apply, finish_removals
-from steps.prune_backups.retention import Candidate, RetentionRules, decide
+from steps.prune_backups.retention import Candidate, RetentionRules, RuleSource, decide
 from steps.report.text import join_names
 from steps.s3.bucket import Bucket
 from steps.s3.inventory import list_objects, list_uploads
@@ -49,6 +52,7 @@ RECORDS_KEPT = timedelta(days=90)
 
 REPORT = "report.json"
 _COUNT = click.IntRange(0, 10_000)
+_OWNERS = Text("installation IDs or the word unknown, separated by commas", "A-Za-z0-9, ", 200, example=UNKNOWN)
 
 
 @dataclass(frozen=True)
@@ -114,31 +118,47 @@ class PruneBackupsOutputs:
     default=True,
     help="Only show what would be removed, and which rule keeps each remaining backup.",
 )
-def prune_backups(namespace: str, cluster: str, dry_run: bool, **asked: int | None) -> PruneBackupsOutputs:
+@option(
+    "--adopt",
+    type=_OWNERS,
+    default=None,
+    help="Installations whose existing backups and binlogs of this cluster become ours, now and in later runs. Specify "
+    "the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner. Cannot be set "
+    "through a webhook.",
+)
+def prune_backups(
+    namespace: str, cluster: str, dry_run: bool, adopt: str | None = None, **asked: int | None
+) -> PruneBackupsOutputs:
     """Remove a cluster's expired backups, unneeded binlogs and the remains of interrupted runs.
 
     These backups are always kept: the newest, the newest that passed verification, the newest that has not failed
-    verification, and any that is being read. Omitted rules come from the cluster's annotation tiphys.dev/prune-backups.
+    verification, and any that is being read. Omitted rules come from the cluster's annotation tiphys.dev/prune-backups,
+    or from its last value if it has disappeared. Data of other installations is kept unless it is adopted.
     """
     from steps.kube import client
     from steps.kube.declared import with_declared
 
+    owners = _parse_owners(adopt)
     kube = client.connect(namespace)
     resource = kube.find("innodbclusters", cluster)
-    rules = read_rules(with_declared(kube, resource or {"metadata": {"name": cluster}}, strict=True), asked)
+    declared = with_declared(kube, resource or {"metadata": {"name": cluster}}, strict=True)
+    rules = read_rules(declared if resource or _annotation_of(declared) else None, asked)
     bucket = Bucket.from_environment(connections=32)
     try:
         removal_pending = any(_cluster_of(marker.split("/")[1]) == cluster for marker in bucket.keys(f"{REMOVING}/"))
         finish_removals(bucket, cluster, namespace, dry_run)
         catalog = read_catalog(bucket)
-        plan = make_plan(bucket, catalog, cluster, namespace, rules)
+        ownership = ownership_of(bucket, catalog, cluster, namespace, rules, owners)
+        plan = make_plan(bucket, catalog, cluster, namespace, rules, ownership)
         if resource is None and not removal_pending and not bucket.folders(f"{BINLOGS}/{namespace}/{cluster}/"):
             check_known(plan, catalog, cluster, namespace)
         log_plan(plan, dry_run)
         kept_after_all = [] if dry_run else apply(bucket, plan)
         created = parse_time(resource["metadata"]["creationTimestamp"]) if resource else None
         gone = [*plan.removed, *(leftover.name for leftover in plan.leftovers)] if dry_run else []
-        binlogs = prune_binlogs(bucket, namespace, cluster, created=created, dry_run=dry_run, gone=gone)
+        binlogs = prune_binlogs(
+            bucket, namespace, cluster, created=created, dry_run=dry_run, gone=gone, ownership=ownership
+        )
     finally:
         bucket.close()
     return _outputs(plan, kept_after_all, binlogs, dry_run)
@@ -150,21 +170,68 @@ def read_rules(cluster: dict[str, Any] | None, asked: dict[str, int | None]) -> 
     Raises:
         BadParameters: The annotation is malformed.
     """
-    annotations = ((cluster or {}).get("metadata") or {}).get("annotations") or {}
-    rules = RetentionRules().with_text(str(annotations.get(ANNOTATION) or ""), f"The annotation {ANNOTATION}")
     overrides = " ".join(f"{name.replace('_', '-')}={value}" for name, value in asked.items() if value is not None)
-    return rules.with_text(overrides, "The parameters")
+    return RuleSource(None if cluster is None else _annotation_of(cluster), overrides).rules()
 
 
-def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, rules: RetentionRules) -> PrunePlan:
+def _annotation_of(cluster: dict[str, Any]) -> str:
+    return str(((cluster.get("metadata") or {}).get("annotations") or {}).get(ANNOTATION) or "").strip()
+
+
+def _parse_owners(text: str | None) -> set[str]:
+    owners = set((text or "").lower().replace(",", " ").split()) - {"false", "no", "off", "none"}
+    if wrong := sorted(owner for owner in owners if not re.fullmatch(f"[0-9a-f]{{12}}|{UNKNOWN}", owner)):
+        raise BadParameters(
+            f"adopt has {wrong[0]!r}; expected an installation ID or {UNKNOWN}. Run prune-backups without adopt, and "
+            "its plan shows the values. Nothing was removed."
+        )
+    return owners
+
+
+def ownership_of(
+    bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, rules: RetentionRules, adopt: Collection[str] = ()
+) -> Ownership:
+    return Ownership(bucket, catalog, namespace, cluster, adopt, rules.source.annotation if rules.source else "")
+
+
+def plan_backups(ownership: Ownership, rules: RetentionRules, leases: Mapping[str, Sequence[str]]) -> PrunePlan:
+    """Return a plan for only the finished backups. The rules count only those that are ours."""
+    backups = ownership.catalog.of(ownership.cluster, ownership.namespace)
+    notes, records = [], {}
+    if source := rules.source:
+        record = ownership.record
+        rules = source.rules(record.annotation)
+        if backups and record.annotation is None and source.annotation is None:
+            notes.append("the cluster does not exist and its last rules are unknown. Set keep-last to choose rules")
+        elif backups and record.annotation and not source.annotation:
+            notes.append(f"{ANNOTATION} is not set, so its last value applies. To reset it, set it to `defaults`")
+        records[record_key(ownership.namespace, ownership.cluster, ownership.catalog.installation)] = record.dump()
+    foreign = {backup.name: reason for backup in backups if (reason := ownership.why_backup_kept(backup))}
+    ours = [backup for backup in backups if backup.name not in foreign]
+    return PrunePlan(
+        rules,
+        decide([_candidate(backup, leases) for backup in ours], rules, ownership.catalog.at),
+        {backup.name: backup.size for backup in ours},
+        notes=[*notes, *(f"{name}: not removed, because {reason}" for name, reason in foreign.items())],
+        unprefixed={backup.name for backup in ours if backup.unprefixed},
+        foreign=foreign,
+        records=records,
+    )
+
+
+def make_plan(
+    bucket: Bucket,
+    catalog: Catalog,
+    cluster: str,
+    namespace: str,
+    rules: RetentionRules,
+    ownership: Ownership | None = None,
+) -> PrunePlan:
     """Read the cluster's objects in the bucket and decide which of them to delete."""
     at = catalog.at
     active, expired = active_leases(bucket, at)
-    ownership = Ownership(bucket, catalog, namespace)
-    finished = catalog.of(cluster, namespace)
-    decisions = decide([_candidate(backup, active) for backup in finished], rules, at)
-    plan = PrunePlan(rules, decisions, {backup.name: backup.size for backup in finished})
-    plan.unprefixed.update(backup.name for backup in finished if backup.unprefixed)
+    ownership = ownership or ownership_of(bucket, catalog, cluster, namespace, rules)
+    plan = plan_backups(ownership, rules, active)
     for backup in catalog.unfinished:
         if _cluster_of(backup.name) != cluster or backup.namespace not in ("", namespace):
             continue
@@ -176,8 +243,8 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
             )
         elif backup.name in active:
             plan.notes.append(f"{backup.name}: not finished, but being read")
-        elif not ownership.owns(backup.namespace, backup.unprefixed):
-            plan.notes.append(f"{backup.name}: not finished, but it may belong to another namespace")
+        elif reason := ownership.why_kept(backup.namespace, backup.unprefixed, backup.owner, backup.newest):
+            plan.notes.append(f"{backup.name}: not finished, but {reason}")
         else:
             plan.leftovers.append(backup)
     for name, reason in catalog.unreadable.items():
@@ -187,7 +254,9 @@ def make_plan(bucket: Bucket, catalog: Catalog, cluster: str, namespace: str, ru
     unfinished = {backup.name for backup in catalog.unfinished}
 
     def is_own(name: str) -> bool:
-        return _cluster_of(name) == cluster and ownership.owns(namespaces.get(name, ""), False)
+        return _cluster_of(name) == cluster and (
+            name in plan.sizes if name in namespaces else ownership.owns("", False)
+        )
 
     plan.uploads.extend(
         upload
@@ -224,7 +293,7 @@ def check_known(plan: PrunePlan, catalog: Catalog, cluster: str, namespace: str)
     )
 
 
-def _candidate(backup: Backup, leases: dict[str, list[str]]) -> Candidate:
+def _candidate(backup: Backup, leases: Mapping[str, Sequence[str]]) -> Candidate:
     return Candidate(
         backup.name,
         backup.begin,
@@ -246,7 +315,7 @@ def _old_records(layer: Bucket, ownership: Ownership, cluster: str, existing: se
     for record in list_objects(layer, f"{VERIFICATIONS}/{cluster}-"):
         name = record.key.split("/")[1]
         is_old = _cluster_of(name) == cluster and name not in existing and at - record.modified > RECORDS_KEPT
-        if is_old and ownership.owns_record(layer, record.key):
+        if is_old and ownership.owns_record(layer, record.key, record.modified):
             yield record.key
 
 
@@ -277,7 +346,7 @@ def _outputs(
     removed = [name for name in plan.removed if name not in kept_after_all]
     unfinished = [backup for backup in plan.leftovers if backup.name not in kept_after_all]
     size = sum(plan.sizes[name] for name in removed) + sum(backup.size for backup in unfinished)
-    kept = len(plan.decisions) - len(removed)
+    kept = len(plan.decisions) - len(removed) + len(plan.foreign)
     leftovers = len(unfinished) + len(plan.uploads) + sum(history.uploads for history in binlogs)
     verb = "would remove" if dry_run else "removed"
     names = join_names(removed, 5)
@@ -285,6 +354,9 @@ def _outputs(
     if binlogs:
         line += f"; {sum(history.objects for history in binlogs)} objects of the binlog archive"
         size += sum(history.bytes for history in binlogs)
+    if plan.foreign:
+        name, reason = next(iter(plan.foreign.items()))
+        line += f"; {len(plan.foreign)} more backups are not ours, such as {name}: {reason}"
     report = outputs_folder() / REPORT
     document = {
         "dryRun": dry_run,

@@ -27,11 +27,11 @@ class GeneratedArchive:
     The Tiphys binlog reader can parse the events, but a real server could not apply them.
     """
 
-    def __init__(self, bucket, keyring=None, first=0, interval=timedelta(seconds=4)):
+    def __init__(self, bucket, keyring=None, first=0, interval=timedelta(seconds=4), cluster="", days=200):
         self.bucket, self.keyring, self.group = bucket, keyring, str(uuid.uuid4())
-        self.created = datetime.now(UTC).replace(microsecond=0) - timedelta(days=200)
+        self.created = datetime.now(UTC).replace(microsecond=0) - timedelta(days=days)
         self.interval = interval
-        self.first, self.cluster, name = first, f"c{self.group[:8]}", f"{self.created:%Y%m%d-%H%M%S}-0"
+        self.first, self.cluster, name = first, cluster or f"c{self.group[:8]}", f"{self.created:%Y%m%d-%H%M%S}-0"
         history = History(namespace="tiphys", cluster=self.cluster, id=name, group=self.group, created=self.created)
         self.archive = Archive(bucket, history)
         self.last = Piece(number=first, known=self.gtids(0, first), newest=self.created)
@@ -59,7 +59,7 @@ class GeneratedArchive:
         self.archive.save_status(status)
         return self
 
-    def back_up(self, number):
+    def back_up(self, number, owner=""):
         """Store the manifest of a backup that contains the transactions of all archive files up to `number`.
 
         Return the backup's name.
@@ -68,6 +68,6 @@ class GeneratedArchive:
         name, gtids = f"{cluster}-{time:%Y%m%d-%H%M%S}", str(self.gtids(0, number))
         source = {"cluster": cluster, "namespace": "tiphys", "server": "s", "pod": "p", "server_version": "9.7.4"}
         times = dict.fromkeys(("begin", "end"), time.isoformat())
-        manifest = Manifest(name=name, gtid_executed=gtids, tables={}, files={}, **times, **source)
+        manifest = Manifest(name=name, gtid_executed=gtids, tables={}, files={}, owner=owner, **times, **source)
         self.bucket.put(f"backups/{name}/tiphys.json", manifest.dump())
         return name

@@ -8,6 +8,7 @@ from botocore.exceptions import ClientError
 from steps.dumps.catalog import read_catalog
 from steps.dumps.manifest import File, Manifest
 from steps.prune_backups.binlogs import prune_binlogs
+from steps.prune_backups.ownership import Ownership
 from steps.prune_backups.removal import apply, finish_removals
 from steps.prune_backups.retention import RetentionRules
 from steps.prune_backups.step import make_plan
@@ -25,9 +26,10 @@ def name_of(days, cluster="demo"):
     return f"{cluster}-{NOW - timedelta(days=days):%Y%m%d-%H%M%S}"
 
 
-def put_backup(bucket, days, namespace="tiphys", content=b"rows"):
+def put_backup(bucket, days, namespace="tiphys", content=b"rows", owner=""):
     name, begin = name_of(days), (NOW - timedelta(days=days)).isoformat(timespec="seconds")
     source = {"cluster": "demo", "namespace": namespace, "server": "s", "pod": "p", "server_version": "9.7.4"}
+    source["owner"] = owner
     files = {"data": File(len(content), "0" * 64)}
     manifest = Manifest(name=name, gtid_executed="u:1", begin=begin, end=begin, tables={}, files=files, **source)
     bucket.put(f"backups/{name}/data", content)
@@ -35,12 +37,13 @@ def put_backup(bucket, days, namespace="tiphys", content=b"rows"):
     return name
 
 
-def prune(bucket, cluster="demo", namespace="tiphys", created=None):
+def prune(bucket, cluster="demo", namespace="tiphys", created=None, adopt=()):
     """Prune all but the newest backup, as `prune-backups` does. Return the prune plan and the skipped backups."""
     finish_removals(bucket, cluster, namespace, dry_run=False)
-    plan = make_plan(bucket, read_catalog(bucket), cluster, namespace, RetentionRules(1, 0, 0, 0))
+    ownership = Ownership(bucket, read_catalog(bucket), namespace, cluster, adopt)
+    plan = make_plan(bucket, ownership.catalog, cluster, namespace, RetentionRules(1, 0, 0, 0), ownership)
     kept = apply(bucket, plan)
-    prune_binlogs(bucket, namespace, cluster, created=created, dry_run=False)
+    prune_binlogs(bucket, namespace, cluster, created=created, dry_run=False, ownership=ownership)
     return plan, kept
 
 

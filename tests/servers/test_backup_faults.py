@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 from backup_server import alone
 from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
+from installation_help import US, in_our_pod
 from mysql_group import ROOT, Server
 from s3_faults import ALWAYS, Fault, Proxy, bucket_of, retries
 from s3_faults import Server as S3Server
@@ -447,8 +448,10 @@ def test_encrypted_backup_has_a_namespace_marker_only_while_it_is_unfinished(
 ) -> None:
     before = set(direct.keys("asked/"))
     faulty[1].meet(*(Fault(method, END, times=ALWAYS, answer=(503, "SlowDown")) for method in failing))
-    with pytest.raises(Temporary) if failing else nullcontext():
+    with in_our_pod(), pytest.raises(Temporary) if failing else nullcontext():
         backup(server, proxied, Keyring(Key(os.urandom(32))))
-    unfinished = read_catalog(direct).unfinished
+    catalog = read_catalog(direct)
+    unfinished = catalog.unfinished
+    assert [item.owner for item in (*catalog.backups, *unfinished)] == [US] * (failing != ("PUT",))
     assert [(item.ours, item.namespace) for item in unfinished] == [(True, "tiphys")] * ("DELETE" in failing)
     assert set(direct.keys("asked/")) - before == {f"asked/{item.name}" for item in unfinished}

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from installation_help import US, in_our_pod
 from pods_help import Cluster, cluster
 from waiting import eventually
 
@@ -282,7 +283,8 @@ def test_operator_backup_gets_a_manifest_and_can_be_restored(
     with session(source, 3306, ROOT) as connection:
         for statement in LONG:
             query(connection, statement)
-    manifest = back_up_with_operator(kube, bucket, settings, new_request(name))
+    with in_our_pod():
+        manifest = back_up_with_operator(kube, bucket, settings, new_request(name))
     assert (manifest.method, manifest.cluster, manifest.pod, manifest.server) == (
         "operator",
         "src",
@@ -290,6 +292,7 @@ def test_operator_backup_gets_a_manifest_and_can_be_restored(
         "uuid of src-0",
     )
     assert leftovers(kube, name) == [], "the Secret and the MySQLBackup are deleted"
+    assert manifest.owner == US
     with session(source, 3306, ROOT) as connection:
         for table, rows in manifest.tables["shop"].items():
             assert query(connection, f"SELECT COUNT(*) FROM shop.{table}") == [(rows,)]

@@ -8,6 +8,7 @@ from ipaddress import ip_network
 from types import SimpleNamespace
 
 import pytest
+from installation_help import US, in_our_pod
 from mysql_group import ROOT
 from physical_help import (
     COPY,
@@ -71,7 +72,8 @@ def original(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def stored(original, bucket):
-    return opened(bucket, take(bucket).name)
+    with in_our_pod():
+        return opened(bucket, take(bucket).name)
 
 
 def test_server_that_clones_the_donor_has_the_data_and_gtids_of_the_source(stored, tmp_path):
@@ -115,7 +117,7 @@ def test_catalog_lists_a_physical_backup_and_consumers_of_dumps_refuse_it(stored
     catalog = read_catalog(bucket)
     (backup,) = catalog.latest(cluster, "tiphys", physical=True)
     assert (backup.method, backup.rows, backup.gtid_after) == ("physical", None, stored.manifest.gtid_after)
-    assert catalog.latest(cluster, "tiphys") == []
+    assert catalog.latest(cluster, "tiphys") == [] and backup.owner == US
     assert backup_status({"metadata": {"name": cluster, "namespace": "tiphys"}}, catalog).name == name
     with ThreadPoolExecutor(1) as pool:
         assert StoredCluster(Manifests(bucket, pool), "tiphys", cluster).last_backup().at == backup.begin

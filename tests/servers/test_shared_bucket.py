@@ -204,7 +204,7 @@ def test_pruning_covers_both_layers_and_spares_other_namespaces(root, team):
     expired = [put_backup(root, 5), put_backup(team, 2)]
     other, being_read, newest = put_backup(root, 6, "other"), put_backup(root, 4), put_backup(team, 1)
     with read_lease(team, being_read):
-        assert prune(team)[0].removed == expired
+        assert prune(team, adopt=["unknown"])[0].removed == expired
     assert sorted(root.folders("backups/")) == [other, being_read] and team.own.folders("backups/") == [newest]
     assert not team.keys("removing/")
 
@@ -219,7 +219,7 @@ def test_leftovers_and_records_need_evidence_of_their_namespace(root, age, prefi
         put_record(root, name_of(200 + days), namespace=namespace)
     age()
     before = set(root.keys(""))
-    plan, _ = prune(prefixed(root, prefix))
+    plan, _ = prune(prefixed(root, prefix), adopt=["unknown"] if prefix else [])
     assert before - set(root.keys("")) == {
         f"backups/{name_of(2)}/@.json",
         f"backups/{name_of(12)}/@.json",
@@ -251,7 +251,7 @@ def test_denied_access_outside_the_prefix_is_a_warning(root, team, denying, age,
     age()
     before = {key for key in root.keys("") if not key.startswith(PREFIX)}
     allow = denying(*operations)
-    plan, kept = prune(team)
+    plan, kept = prune(team, adopt=["unknown"])
     assert [name for name in plan.removed if name not in kept] == [expired]
     assert newest in find_backup(team, "latest", "demo", "tiphys").place
     assert {event["level"] for event in denial_warnings(capsys)} == {"warning"}
@@ -295,7 +295,7 @@ def test_history_begun_under_the_prefix_ignores_the_unprefixed_one(root, team):
 def test_pruning_truncates_a_history_in_both_layers(root, team, continued):
     generated = GeneratedArchive(root).add(3)
     (switch(generated, team) if continued else generated).add(4).back_up(6)
-    prune(team, generated.cluster, created=generated.created)
+    prune(team, generated.cluster, created=generated.created, adopt=[] if continued else ["unknown"])
     assert readable_pieces(team, generated.cluster) == [6, 7]
     assert sorted(key[-8:] for key in root.keys("") if "/pieces/" in key) == ["006.json", "007.json"]
     assert bool(root.keys(f"{PREFIX}binlogs/")) == continued

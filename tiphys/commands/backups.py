@@ -49,7 +49,7 @@ def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str 
     from tiphys.runs.s3 import bucket_of
 
     with bucket_of(cluster, endpoint) as bucket:
-        catalog = read_catalog(bucket)
+        catalog = read_catalog(bucket, installation=_installation(cluster))
         decisions = _decisions(cluster, bucket, catalog)
         finished = [backup for backup in catalog.backups if only in (None, backup.cluster)]
         spans = _spans(bucket, finished)
@@ -123,7 +123,7 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
     from tiphys.runs.s3 import bucket_of
 
     with bucket_of(cluster, endpoint) as bucket:
-        catalog = read_catalog(bucket)
+        catalog = read_catalog(bucket, installation=_installation(cluster))
         matches = [backup for backup in catalog.backups if backup.name == name]
         if name == "latest":
             if source_cluster is None:
@@ -161,6 +161,16 @@ def _spans(bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
     return spans
 
 
+def _installation(cluster: Cluster) -> str:
+    """Return the installation ID that the steps use. A kubeconfig for a proxy has a different CA than the pods."""
+    from steps.kube.installation import fingerprint, installation_id
+
+    try:
+        return fingerprint(cluster.config_map("kube-root-ca.crt")["ca.crt"].encode())
+    except (ToolError, KeyError):
+        return installation_id(str(cluster.where.kubeconfig or ""))
+
+
 def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog) -> dict[str, Decision]:
     from steps.dumps.leases import active_leases
     from tiphys.runs.backups import decisions
@@ -172,7 +182,7 @@ def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog) -> dict[str, 
         # The InnoDBCluster CRD is missing, so this Kubernetes cluster has no MySQL operator.
         # Continue without InnoDBClusters, because the bucket may contain backups from another Kubernetes cluster.
         clusters = []
-    return decisions(catalog, clusters, cluster.namespace, active_leases(bucket, catalog.at)[0])
+    return decisions(catalog, clusters, cluster.namespace, active_leases(bucket, catalog.at)[0], bucket)
 
 
 def _explain_missing(catalog: Catalog, name: str, source_cluster: str | None) -> str:

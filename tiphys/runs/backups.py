@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from textwrap import wrap
 from typing import Any
 
 from steps.dumps.catalog import Backup, Catalog, UnfinishedBackup, Verification
 from steps.dumps.manifest import Manifest
+from steps.errors import Refused
 from steps.physical.stored import Recording
 from steps.prune_backups.retention import Candidate, Decision, decide
-from steps.prune_backups.step import read_rules
+from steps.prune_backups.step import ownership_of, plan_backups, read_rules
+from steps.s3.bucket import Bucket
+from steps.s3.retry import ObjectUnreadable
 from tiphys.runs.api import Object
 
 COLUMNS = ("name", "age", "size", "rows", "made by", "verified rto", "kept as")
@@ -19,18 +23,30 @@ MOST_TABLES = 20
 
 
 def decisions(
-    catalog: Catalog, clusters: Sequence[Object], namespace: str, read: Mapping[str, Sequence[str]]
+    catalog: Catalog,
+    clusters: Sequence[Object],
+    namespace: str,
+    read: Mapping[str, Sequence[str]],
+    bucket: Bucket | None = None,
 ) -> dict[str, Decision]:
     """Return the decision that prune-backups would make for each backup, using each cluster's retention rules.
 
     Args:
         clusters: The InnoDBClusters in `namespace`. Backups of other clusters use the default rules.
         read: The runs that are currently reading each backup, by backup name.
+        bucket: The catalog's bucket, from which adoptions and remembered rules are read.
     """
     by_name = {str(item["metadata"]["name"]): item for item in clusters}
     decided: dict[str, Decision] = {}
     for cluster, backup_namespace in sorted({(item.cluster, item.namespace) for item in catalog.backups}):
         rules = read_rules(by_name.get(cluster) if backup_namespace == namespace else None, {})
+        if bucket and backup_namespace == namespace:
+            # An unreadable prune record must not prevent a listing.
+            with suppress(Refused, ObjectUnreadable):
+                plan = plan_backups(ownership_of(bucket, catalog, cluster, namespace, rules), rules, read)
+                decided |= {item.name: item for item in plan.decisions}
+                decided |= {name: Decision(name, True, ("not ours", reason)) for name, reason in plan.foreign.items()}
+                continue
         candidates = [
             Candidate(
                 item.name,
@@ -112,6 +128,7 @@ def values_of(one: Backup, decision: Decision) -> dict[str, Any]:
         "name": one.name,
         "cluster": one.cluster,
         "namespace": one.namespace,
+        **({"owner": one.owner} if one.owner else {}),
         "begin": one.begin.isoformat(),
         "end": one.end.isoformat(),
         "rows": one.rows,
@@ -149,6 +166,7 @@ def page(one: Backup, manifest: Manifest, decision: Decision, at: datetime, buck
         "size": f"{size(one.size)} in {len(manifest.files)} files",
         "rows": "not counted" if one.rows is None else f"{one.rows:,}",
         "made by": one.method,
+        "owner": one.owner,
         "contains only": one.selection,
         "omitted": f"{', '.join(one.omitted)} (broken views)" if one.omitted else "",
         "encrypted": encryption,

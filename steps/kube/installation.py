@@ -1,0 +1,40 @@
+"""The installation ID, which distinguishes namespaces of the same name in different Kubernetes clusters.
+
+It is a fingerprint of the Kubernetes cluster's CA certificate. Every pod can read that certificate without a
+permission, and upgrading or reinstalling Tiphys does not change it.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import os
+from contextlib import suppress
+from pathlib import Path
+
+import yaml
+
+POD_CERTIFICATE = Path("/var/run/secrets/kubernetes.io/serviceaccount/ca.crt")
+
+
+def fingerprint(certificate: bytes) -> str:
+    """Return the installation ID for a CA certificate in PEM format."""
+    return hashlib.sha256(b"".join(certificate.split())).hexdigest()[:12]
+
+
+def installation_id(kubeconfig: str = "") -> str:
+    """Return the ID for a kubeconfig's cluster, or an empty string without a CA. The default is the step's cluster."""
+    kubeconfig = kubeconfig or os.environ.get("KUBECONFIG", "")
+    with suppress(OSError, LookupError, TypeError, ValueError, yaml.YAMLError):
+        return fingerprint(_certificate_of(Path(kubeconfig)) if kubeconfig else POD_CERTIFICATE.read_bytes())
+    return ""
+
+
+def _certificate_of(kubeconfig: Path) -> bytes:
+    # The official client's loader is not used, because it also runs the kubeconfig's authentication plugin.
+    document = yaml.safe_load(kubeconfig.read_bytes())
+    context = {item["name"]: item["context"] for item in document["contexts"]}[document["current-context"]]
+    cluster = {item["name"]: item["cluster"] for item in document["clusters"]}[context["cluster"]]
+    if "certificate-authority-data" in cluster:
+        return base64.b64decode(cluster["certificate-authority-data"])
+    return Path(kubeconfig.parent, cluster["certificate-authority"]).read_bytes()

@@ -1,0 +1,269 @@
+"""Tests of installations that share a bucket, a namespace name and a cluster name."""
+
+import base64
+import itertools
+import json
+import os
+from contextlib import closing
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+from installation_help import US, in_our_pod
+from s3_faults import bucket_of
+from s3_pieces import GeneratedArchive
+from shared_bucket_help import NOW, PREFIX, name_of, prefixed, put_backup
+
+from steps.binlogs.plan import RecoveryTarget
+from steps.dumps.catalog import find_backup, read_catalog
+from steps.dumps.origin import origin_fields
+from steps.errors import BadParameters, Refused
+from steps.kube import client, installation
+from steps.prune_backups.record import PruneRecord, record_key
+from steps.prune_backups.step import ANNOTATION, prune_backups
+from steps.restore.recovery_target import find_plan
+from steps.s3.bucket import Bucket
+from tiphys.runs.backups import decisions
+
+NUMBERS = itertools.count()
+THEM = installation.fingerprint(b"their CA")
+ONE = "keep-last=1 keep-daily=0 keep-weekly=0 keep-monthly=0"
+
+
+@pytest.fixture(autouse=True)
+def certificate():
+    with in_our_pod():
+        yield
+
+
+@pytest.fixture
+def root(faulty):
+    with closing(bucket_of(faulty[0].environment())) as server:
+        bucket = server.root(f"installations-{next(NUMBERS)}")
+        bucket.client.create_bucket(Bucket=bucket.name)
+        yield bucket
+
+
+@pytest.fixture
+def team(root):
+    return prefixed(root)
+
+
+@pytest.fixture
+def age(faulty, root):
+    """A function that makes all objects 100 days old."""
+
+    def make_older():
+        for path in (faulty[0].objects / root.name).rglob("*"):
+            os.utime(path, ((NOW - timedelta(days=100)).timestamp(),) * 2)
+
+    return make_older
+
+
+@pytest.fixture
+def prune(monkeypatch, tmp_path):
+    """A function that runs the step. The cluster does not exist if `annotation` is None."""
+    monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
+
+    def run(bucket, annotation=ONE, dry_run=False, **parameters):
+        metadata = {"name": "demo", "creationTimestamp": NOW.isoformat(), "annotations": {ANNOTATION: annotation}}
+        objects = {"innodbclusters": None if annotation is None else {"metadata": metadata}}
+        monkeypatch.setattr(client, "connect", lambda _: SimpleNamespace(find=lambda kind, _: objects.get(kind)))
+        monkeypatch.setattr(Bucket, "from_environment", lambda **_: bucket)
+        monkeypatch.setattr(bucket, "close", lambda: None)
+        return prune_backups.function("tiphys", "demo", dry_run, **parameters)
+
+    return run
+
+
+def names(bucket):
+    return set(bucket.own.folders("backups/"))
+
+
+def put_prune_record(bucket, owner, since, written, annotation=""):
+    record = PruneRecord(annotation, NOW - timedelta(days=since), NOW - timedelta(days=written), {})
+    bucket.put(record_key("tiphys", "demo", owner), record.dump())
+
+
+def archive(bucket, days, owner):
+    """Store a history of `demo` that is `days` old and has one backup. Return the history and the backup's name."""
+    generated = GeneratedArchive(bucket, cluster="demo", days=days).add(4)
+    return generated, generated.back_up(3, owner)
+
+
+def latest(bucket):
+    return find_backup(bucket, "latest", "demo", "tiphys").prefix.split("/")[1]
+
+
+def recovery(bucket, **arguments):
+    plan = find_plan(bucket, "latest", "demo", "tiphys", RecoveryTarget(), **arguments)
+    return plan.backup.name, plan.archive.history.name
+
+
+def test_kubeconfig_and_pod_give_the_same_id(tmp_path):
+    assert installation.installation_id() == US
+    (tmp_path / "ca.crt").write_text("our CA")
+    for ca in (
+        {"certificate-authority": "ca.crt"},
+        {"certificate-authority-data": base64.b64encode(b"our CA").decode()},
+    ):
+        contexts = [{"name": name, "context": {"cluster": name}} for name in "ab"]
+        clusters = [{"name": "a", "cluster": {}}, {"name": "b", "cluster": ca}]
+        for current, expected in (("a", ""), ("b", US)):
+            document = {"current-context": current, "contexts": contexts, "clusters": clusters}
+            (tmp_path / "config").write_text(json.dumps(document))
+            assert installation.installation_id(str(tmp_path / "config")) == expected
+
+
+@pytest.mark.parametrize("owner", ["", THEM])
+@pytest.mark.parametrize("bucket", ["outside our prefix", "same location"])
+def test_nothing_of_another_installation_is_deleted(root, team, age, prune, owner, bucket):
+    ours = team if bucket == "outside our prefix" else root
+    archive(root, 200, owner)
+    for days in (9, 0.5):
+        put_backup(root, days, owner=owner)
+    fields = {"dumper": "tiphys 1", "tiphysNamespace": "tiphys", "tiphysOwner": owner}
+    root.put(f"backups/{name_of(20)}/@.json", json.dumps(fields).encode())
+    root.put(f"verifications/{name_of(300)}/v.json", b'{"namespace": "tiphys"}')
+    half_removed = put_backup(root, 30, owner=owner)
+    root.put(f"removing/{half_removed}", root.get(f"backups/{half_removed}/tiphys.json"))
+    root.delete(f"backups/{half_removed}/tiphys.json")
+    GeneratedArchive(root, cluster="demo", days=300).add(2)
+    theirs = set(root.keys(""))
+    expired, newest = (put_backup(ours, days, owner=US) for days in (2, 1))
+    ours.put(f"backups/{name_of(21)}/@.json", json.dumps({"dumper": "tiphys 1", **origin_fields("tiphys")}).encode())
+    age()
+    outputs = prune(ours)
+    assert theirs <= set(root.keys(""))
+    assert newest in names(ours) and not {expired, name_of(21)} & names(ours)
+    assert (outputs.removed, outputs.kept) == (1, 4) and f"adopt={owner or 'unknown'}" in outputs.plan
+
+
+def test_our_backups_outside_the_prefix_are_pruned(root, team, prune):
+    put_backup(root, 3, owner=US)
+    unknown, newest = put_backup(root, 4), put_backup(team, 1, owner=US)
+    prune(team)
+    assert (names(root), names(team)) == ({unknown}, {newest})
+
+
+def test_older_backups_under_the_prefix_are_pruned_unless_another_installation_writes_there(root, team, prune):
+    for bucket in (root, team):
+        put_backup(bucket, 5 if bucket is root else 6)
+        put_backup(bucket, 1 if bucket is root else 2, owner=US)
+    put_backup(root, 3, owner=THEM)
+    assert (prune(root).removed, name_of(5) in names(root)) == (0, True)
+    prune(team)
+    assert name_of(6) not in names(team)
+
+
+def test_adoption_is_previewed_remembered_and_limited_to_existing_data(root, team, age, prune):
+    generated, _ = archive(root, 200, THEM)
+    unknown, adopted = put_backup(root, 9), put_backup(root, 2, owner=THEM)
+    put_backup(team, 3, owner=US)
+    age()
+    before = root.keys("")
+    assert prune(team, dry_run=True, adopt=THEM).removed == 2 and root.keys("") == before
+    assert prune(team, adopt=f" {THEM.upper()},").removed == 2
+    assert names(root) == {unknown, adopted} and not root.keys(generated.archive.prefix)
+    later = put_backup(root, -1, owner=THEM)
+    put_backup(team, -2, owner=US)
+    prune(team)
+    assert names(root) == {unknown, later}
+    with pytest.raises(BadParameters, match="expected an installation ID or unknown"):
+        prune(team, adopt="true")
+
+
+@pytest.mark.parametrize(
+    ("their_backup", "our_since", "our_last_run", "their_last_run", "removed"),
+    [(47, 47, 1, None, 1), (32, 99, 1, None, 0), (99, 10, 1, None, 0), (99, 99, 20, None, 0), (99, 99, 1, 2, 0)],
+    ids=["lost", "monthly schedule", "we are new", "we paused too", "they still prune"],
+)
+def test_installation_is_lost_only_after_a_long_silence_while_we_write(
+    root, prune, their_backup, our_since, our_last_run, their_last_run, removed
+):
+    put_backup(root, their_backup, owner=THEM)
+    put_backup(root, 1, owner=US)
+    put_prune_record(root, US, our_since, our_last_run)
+    if their_last_run:
+        put_prune_record(root, THEM, 99, their_last_run)
+    assert prune(root).removed == removed
+
+
+def test_installation_that_only_archives_binlogs_is_not_lost(root, age, prune):
+    archive(root, 200, THEM)
+    put_backup(root, 1, owner=US)
+    put_prune_record(root, US, 99, 1)
+    assert prune(root).removed == 0
+    age()
+    assert prune(root).removed == 1 and not root.keys("binlogs/")
+
+
+def test_lost_installation_with_rules_is_not_pruned_with_the_defaults(root, prune):
+    for days in (100, 100.001, 100.002, 100.003, 100.004):
+        put_backup(root, days, owner=THEM)
+    put_backup(root, 1, owner=US)
+    put_prune_record(root, US, 99, 1)
+    put_prune_record(root, THEM, 300, 100, "keep-last=30")
+    assert "had the rules 'keep-last=30'" in prune(root, "").plan and len(names(root)) == 6
+    assert prune(root).removed == 5
+
+
+@pytest.mark.parametrize("annotation", ["", None], ids=["annotation removed", "cluster deleted"])
+def test_last_rules_apply_until_they_are_reset(root, team, prune, annotation):
+    for minutes in range(8):
+        put_backup(root, 1 + minutes / 1440, owner=US)
+    assert prune(root, "keep-last=8").removed == 0
+    assert [prune(bucket, annotation).removed for bucket in (root, root, team)] == [0, 0, 0]
+    assert all(decision.keep for decision in decisions(read_catalog(team), [], "tiphys", {}, team).values())
+    assert prune(team, "defaults", dry_run=True).removed >= 4 and prune(team, annotation).removed == 0
+    assert prune(team, "defaults").removed >= 4
+
+
+def test_deleted_cluster_with_unknown_rules_needs_a_parameter(root, prune):
+    for minutes in range(8):
+        put_backup(root, 1 + minutes / 1440)
+    assert [prune(root, None).removed for _ in range(2)] == [0, 0]
+    assert prune(root, None, keep_last=2).removed >= 5
+
+
+def test_damaged_prune_record_stops_the_prune(root, prune):
+    backups = {put_backup(root, days) for days in (1, 2)}
+    root.put(record_key("tiphys", "demo", US), b"{")
+    with pytest.raises(Refused, match="is damaged"):
+        prune(root)
+    assert names(root) == backups
+
+
+def test_latest_prefers_our_installation_then_our_prefix(root, team):
+    outside = put_backup(root, 1, owner=THEM)
+    assert latest(team) == outside
+    put_backup(team, 4)
+    lost = put_backup(team, 3, owner=THEM)
+    assert latest(team) == lost
+    ours = put_backup(team, 5, owner=US)
+    assert latest(team) == ours
+
+
+@pytest.mark.parametrize("prefix", ["", PREFIX])
+def test_recovery_ignores_the_newer_history_of_another_installation(root, prefix):
+    theirs, their_backup = archive(root, 10, THEM)
+    bucket = prefixed(root, prefix)
+    assert recovery(bucket) == (their_backup, theirs.archive.history.name)
+    ours, our_backup = archive(bucket.own, 20, US)
+    assert recovery(bucket) == (our_backup, ours.archive.history.name)
+
+
+def test_recovery_starts_from_a_backup_from_before_the_prefix_was_set(root, team):
+    generated, old = archive(root, 10, "")
+    generated.bucket = team
+    generated.add(3).back_up(7, US)
+    target = RecoveryTarget(until=generated.archive.piece(5).newest)
+    assert find_plan(team, "latest", "demo", "tiphys", target).backup.name == old
+
+
+def test_recreated_cluster_recovers_from_the_lost_installation(root):
+    lost, backup = archive(root, 20, THEM)
+    empty, _ = archive(root, 1, US)
+    cluster = {"metadata": {"creationTimestamp": empty.created.isoformat()}}
+    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: cluster)
+    assert recovery(root, kube=kube, into="demo") == (backup, lost.archive.history.name)
