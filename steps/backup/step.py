@@ -271,7 +271,7 @@ def back_up(
             cluster_spec,
             enabled_events=events,
         )
-        with read_lease(bucket, name):
+        with read_lease(bucket, name, resumable=False):
             return write_physical_backup(bucket, credentials, request), time.monotonic() - started
     options = DumpOptions(
         name,
@@ -289,7 +289,7 @@ def back_up(
     )
     with (
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.
-        read_lease(bucket, name),
+        read_lease(bucket, name, resumable=False),
         take_snapshot(
             source.address, SERVER_PORT, credentials, budget.readers, what=source.pod, lock_timeout=lock_timeout
         ) as snapshot,

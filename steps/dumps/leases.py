@@ -29,11 +29,19 @@ EXPIRES_AFTER = timedelta(hours=1)
 
 Without expiry, a lease would last forever if its reader was killed or kept the lease for a later step.
 """
+HELD_FOR = timedelta(days=3)
+"""Lifetime of a lease that waits for a person, who must approve a run or repeat a failed one."""
 
 
 @contextmanager
 def read_lease(
-    bucket: Bucket, name: str, run: str = "", *, lingers: bool = False, beat_seconds: float = RENEW_SECONDS
+    bucket: Bucket,
+    name: str,
+    run: str = "",
+    *,
+    lingers: bool = False,
+    beat_seconds: float = RENEW_SECONDS,
+    resumable: bool = True,
 ) -> Iterator[None]:
     """Protect a backup from deletion while the block runs.
 
@@ -42,16 +50,19 @@ def read_lease(
     Args:
         name: Name of the backup.
         run: Name of the reading workflow, for messages.
-        lingers: Whether to keep the lease after the block succeeds. It then protects the backup for another
-            `EXPIRES_AFTER`, so that a later step can continue reading.
+        lingers: Whether to keep the lease after the block ends. It then protects the backup for another
+            `EXPIRES_AFTER`, so that a later step or attempt can continue reading. If an earlier step of the run has
+            left such a lease, it is renewed in any case.
         beat_seconds: Interval between renewals.
+        resumable: Whether a failure holds the backup for `HELD_FOR`. It has no effect with `lingers`.
 
     Raises:
         Temporary: S3 is unavailable when the lease is first written. Failed renewals are logged and retried.
     """
-    run = re.sub(r"[^A-Za-z0-9.-]", "-", run or socket.gethostname())[:100]
-    key = f"{FOLDER}/{name}/{run}.{'lingers' if lingers else f'{os.getpid()}-{secrets.token_hex(4)}'}"
-    content = json.dumps({"backup": name, "run": run}).encode()
+    stem, content = _lease(name, run)
+    earlier = bucket.own.keys(stem)
+    is_kept = lingers or stem + "lingers" in earlier
+    key = stem + ("lingers" if is_kept else f"{os.getpid()}-{secrets.token_hex(4)}")
     bucket.put(key, content)
     ended = threading.Event()
 
@@ -67,14 +78,32 @@ def read_lease(
     try:
         yield
     except BaseException:
-        lingers = False  # Do not keep the lease after a failure. If Argo retries the step, it takes a new one.
+        if resumable and not lingers:
+            with suppress(StepError):
+                hold_backup(bucket, name, run)
         raise
+    else:
+        if stem + "held" in earlier:
+            with suppress(StepError):
+                bucket.delete(stem + "held")
     finally:
         ended.set()
         thread.join()
-        if not lingers:
+        if not is_kept:
             with suppress(StepError):
                 bucket.delete(key)
+
+
+def hold_backup(bucket: Bucket, name: str, run: str) -> None:
+    """Protect a backup for `HELD_FOR`, or until a `read_lease` block of the same run succeeds."""
+    stem, content = _lease(name, run)
+    bucket.put(stem + "held", content)
+
+
+def _lease(name: str, run: str) -> tuple[str, bytes]:
+    """Return the beginning of the keys of a run's leases on a backup, and their content."""
+    run = re.sub(r"[^A-Za-z0-9.-]", "-", run or socket.gethostname())[:100]
+    return f"{FOLDER}/{name}/{run}.", json.dumps({"backup": name, "run": run}).encode()
 
 
 def active_leases(bucket: Bucket, at: datetime, name: str | None = None) -> tuple[dict[str, list[str]], list[str]]:
@@ -88,7 +117,7 @@ def active_leases(bucket: Bucket, at: datetime, name: str | None = None) -> tupl
     expired = []
     for lease in list_objects(bucket, f"{FOLDER}/{name}/" if name else f"{FOLDER}/"):
         parts = lease.key.split("/")
-        if at - lease.modified > EXPIRES_AFTER:
+        if at - lease.modified > (HELD_FOR if lease.key.endswith(".held") else EXPIRES_AFTER):
             expired.append(lease.key)
         elif len(parts) == 3:
             active.setdefault(parts[1], []).append(parts[2].rpartition(".")[0])

@@ -17,7 +17,8 @@ from steps.binlogs.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget
 from steps.declare import option, parameter, step, target_options
 from steps.dumps.catalog import finished_backups
 from steps.dumps.layout import backup_prefix
-from steps.dumps.leases import read_lease
+from steps.dumps.leases import hold_backup, read_lease
+from steps.dumps.manifest import MANIFEST
 from steps.dumps.metadata import read_plan
 from steps.dumps.name_pattern import split_patterns
 from steps.dumps.restore_state import read_restores
@@ -142,6 +143,8 @@ def recover_preflight(
             request = plan_tables(recovery, dump, patterns, _in_use(kube, cluster, replace))
             load = narrowed(dump, request.applied_to(recovery).only)
             plan = report.describe_plan(request, load, len(recovery.gtids), live.tables, replace)
+        if not dry_run:
+            _hold(bucket, recovery.backup.name, workflow)
     log("plan-made", plan=plan, dry_run=dry_run)
     production = (resource["metadata"].get("labels") or {}).get(ENVIRONMENT_LABEL) == "production"
     return RecoverPreflightOutputs(not dry_run, production and replace and not dry_run, request.encode(), plan)
@@ -171,7 +174,12 @@ def recover_table(
     target = _parse_target(until, until_gtid, before_gtid, skip_gtid)
     planned = Request.decode(request)
     kube = client.connect(namespace)
-    with closing(Bucket.from_environment()) as bucket, fail_on_sigterm(), redacted_errors():
+    with (
+        closing(Bucket.from_environment()) as bucket,
+        fail_on_sigterm(),
+        redacted_errors(),
+        read_lease(bucket, planned.backup, workflow),
+    ):
         transfer = _recover_on_scratch(kube, bucket, cluster, workflow, planned, target, replace)
 
         def swap(live: Target) -> RestoreOutputs:
@@ -236,6 +244,13 @@ def _find_plan(kube: Kube, bucket: Bucket, cluster: str, backup: str, target: Re
     return plan
 
 
+def _hold(bucket: Bucket, backup: str, workflow: str) -> None:
+    """Protect the backup from pruning while the run waits for its approval and its next step."""
+    hold_backup(bucket, backup, workflow)
+    if not bucket.keys(backup_prefix(backup) + MANIFEST):
+        raise Temporary(f"{backup} was pruned while the recovery was planned. Run recover-table again.")
+
+
 def _in_use(kube: Kube, cluster: str, replace: bool) -> frozenset[Attached]:
     """Return the live cluster's triggers and constraints, whose names could conflict with those of recovered tables.
 
@@ -258,41 +273,40 @@ def _recover_on_scratch(
             ):
                 raise Refused.because(["this run has already recovered its tables. Submit a new run to do it again"])
     _record(kube, cluster, workflow)
-    with read_lease(bucket, request.backup, workflow):
-        plan = request.applied_to(_find_plan(kube, bucket, cluster, request.backup, target))
-        source = S3Source(bucket, backup_prefix(request.backup))
-        name = scratch_name(cluster, workflow)
-        order = VerificationRequest(
-            workflow,
-            kube.namespace,
-            cluster,
-            request.backup,
-            source.place,
-            "full",
-            now(),
-            server_version=plan.backup.server_version,
-            method=plan.backup.method,
-            scratch=name,
+    plan = request.applied_to(_find_plan(kube, bucket, cluster, request.backup, target))
+    source = S3Source(bucket, backup_prefix(request.backup))
+    name = scratch_name(cluster, workflow)
+    order = VerificationRequest(
+        workflow,
+        kube.namespace,
+        cluster,
+        request.backup,
+        source.place,
+        "full",
+        now(),
+        server_version=plan.backup.server_version,
+        method=plan.backup.method,
+        scratch=name,
+    )
+    if plan.backup.physical:
+        provide_server(kube, order, workflow)
+        with find_primary(kube, name).session() as connection:
+            backup = read_baseline(connection)
+        # A physical backup restores every table, so the changes to all tables are replayed.
+        replayed = continuing(plan, backup)
+        in_use = _in_use(kube, cluster, replace and not dumped)
+        request = replaced(plan_tables(replayed, backup, request.patterns, in_use), id=request.id)
+        plan = request.applied_to(replayed)
+    else:
+        backup, replayed = read_plan(source), plan
+        provide_server(kube, order, workflow, (source, narrowed(backup, plan.only)))
+    if not dumped:
+        on_primary(
+            kube,
+            name,
+            lambda scratch: ScratchRecovery(plan.archive, plan.backup, scratch).replay(replayed),
+            never_alone,
         )
-        if plan.backup.physical:
-            provide_server(kube, order, workflow)
-            with find_primary(kube, name).session() as connection:
-                backup = read_baseline(connection)
-            # A physical backup restores every table, so the changes to all tables are replayed.
-            replayed = continuing(plan, backup)
-            in_use = _in_use(kube, cluster, replace and not dumped)
-            request = replaced(plan_tables(replayed, backup, request.patterns, in_use), id=request.id)
-            plan = request.applied_to(replayed)
-        else:
-            backup, replayed = read_plan(source), plan
-            provide_server(kube, order, workflow, (source, narrowed(backup, plan.only)))
-        if not dumped:
-            on_primary(
-                kube,
-                name,
-                lambda scratch: ScratchRecovery(plan.archive, plan.backup, scratch).replay(replayed),
-                never_alone,
-            )
     scratch = find_primary(kube, name)
     if not dumped:
         dump.write(scratch, cluster, request)

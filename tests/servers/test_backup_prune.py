@@ -225,12 +225,39 @@ def test_leased_backup_is_kept_until_the_lease_ends_or_expires(bucket: Bucket, a
     assert planned(bucket).removed == [names[2]], "a later step of the run still reads the backup"
     with pytest.raises(BadParameters), read_lease(bucket, names[1], "verify", lingers=True):
         raise BadParameters("another key")
-    assert planned(bucket).removed == [names[2], names[1]], "no later step runs after a failure"
+    assert planned(bucket).removed == [names[2]], "Argo may retry the step"
+    bucket.delete(f"readers/{names[1]}/verify.lingers")
     bucket.put(f"readers/{names[1]}/killed.1-ab", b"{}")
     assert planned(bucket).removed == [names[2]]
     age("readers", minutes=61)
     plan = planned(bucket)
     assert plan.removed == [names[2], names[1]] and plan.objects == [f"readers/{names[1]}/killed.1-ab"]
+
+
+def test_failed_reader_holds_its_backup_until_it_succeeds_or_three_days_pass(
+    bucket: Bucket, age: Callable[..., None]
+) -> None:
+    _, resumed, abandoned = (put(bucket, days) for days in range(3))
+    for name in (resumed, abandoned):
+        with pytest.raises(Temporary), read_lease(bucket, name, "restore-x"):
+            raise Temporary("the server restarted")
+    age("readers", hours=71)
+    assert planned(bucket).removed == []
+    with read_lease(bucket, resumed, "restore-x"):
+        pass
+    assert planned(bucket).removed == [resumed]
+    age("readers", hours=73)
+    assert planned(bucket).removed == [abandoned, resumed]
+
+
+def test_long_step_renews_the_lease_that_an_earlier_step_left(bucket: Bucket, age: Callable[..., None]) -> None:
+    _, name = (put(bucket, days) for days in range(2))
+    with read_lease(bucket, name, "verify-x", lingers=True):
+        pass
+    age("readers", minutes=61)
+    with read_lease(bucket, name, "verify-x"):
+        pass
+    assert planned(bucket).removed == []
 
 
 def test_unknown_cluster_is_rejected_unless_it_has_backups(bucket: Bucket) -> None:

@@ -5,6 +5,7 @@ import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace as replace_fields
+from types import SimpleNamespace
 
 import pytest
 from binlog_help import sql
@@ -17,10 +18,12 @@ from steps.binlogs.impact.partial import narrowed
 from steps.dumps.catalog import read_catalog
 from steps.dumps.encryption import VARIABLES
 from steps.dumps.layout import backup_prefix
+from steps.dumps.leases import active_leases
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import S3Source
 from steps.errors import BadParameters, Incomplete, Refused, StepError
 from steps.mysql.connection import query, session
+from steps.recover_table import step
 from steps.recover_table.cleanup import settle
 from steps.recover_table.plan import plan_tables
 from steps.recover_table.request import Request
@@ -28,6 +31,7 @@ from steps.recover_table.step import conclude, redacted_errors
 from steps.recover_table.transfer import TemporaryDump, Transfer
 from steps.restore.rows import Target
 from steps.restore.swap_catalog import read_catalog as read_live_catalog
+from steps.s3.inventory import server_time
 from steps.verify_backup.recovery import ScratchRecovery
 from steps.verify_backup.restore import load_part
 
@@ -116,6 +120,20 @@ def set_global(server):
     yield change
     for name, value in before.items():
         sql(server, f"SET GLOBAL {name} = {value}")
+
+
+def test_preflight_holds_the_backup_unless_it_is_a_dry_run(shop, monkeypatch):
+    (mistake,) = shop.commit("DELETE FROM app.orders")
+    shop.catch_up()
+    kube = SimpleNamespace(namespace="tiphys", find=lambda *_: None, cluster=lambda name: {"metadata": {"name": name}})
+    monkeypatch.setattr(step.client, "connect", lambda _: kube)
+    monkeypatch.setattr(step, "find_primary", lambda *_: live(shop))
+    monkeypatch.setattr(step.Bucket, "from_environment", lambda **_: shop.bucket)
+    for dry_run, readers in ((True, []), (False, ["run"])):
+        target = ("app.orders", None, None, str(mistake), None, "latest")
+        outputs = step.recover_preflight.function("tiphys", shop.name, "run", *target, False, dry_run)
+        leases, _ = active_leases(shop.bucket, server_time(shop.bucket))
+        assert leases.get(Request.decode(outputs.request).backup, []) == readers
 
 
 def test_side_schema_has_the_rows_and_does_not_affect_live_tables(shop, copy):
