@@ -205,7 +205,8 @@ def plan_backups(ownership: Ownership, rules: RetentionRules, leases: Mapping[st
             notes.append("the cluster does not exist and its last rules are unknown. Set keep-last to choose rules")
         elif backups and record.annotation and not source.annotation:
             notes.append(f"{ANNOTATION} is not set, so its last value applies. To reset it, set it to `defaults`")
-        records[record_key(ownership.namespace, ownership.cluster, ownership.catalog.installation)] = record.dump()
+        if record.annotation is not None or record.adopted:
+            records[record_key(ownership.namespace, ownership.cluster, ownership.catalog.installation)] = record.dump()
     foreign = {backup.name: reason for backup in backups if (reason := ownership.why_backup_kept(backup))}
     ours = [backup for backup in backups if backup.name not in foreign]
     return PrunePlan(
