@@ -58,8 +58,8 @@ WITHHELD: dict[str, frozenset[str]] = {
     "load-sample-data": frozenset({"replace"}),
     # Only a manual run may allow data loss or drain a node that does not host a member.
     "node-drain-drill": BRAKES | APPLICATION | {"node", "target", *LOSSES},
-    # A webhook caller can prune with the cluster's configured retention rules, but cannot override them.
-    "prune-backups": frozenset(RetentionRules.names()),
+    # A webhook caller can prune with the cluster's configured retention rules, but cannot override them or adopt data.
+    "prune-backups": frozenset({*RetentionRules.names(), "adopt"}),
     # Webhook callers may not set `replace`, because it overwrites live tables with the recovered ones.
     "recover-table": frozenset({"replace"}),
     # Webhook callers may not set `replace`, because it overwrites existing tables with the restored ones.

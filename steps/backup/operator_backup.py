@@ -16,10 +16,11 @@ from steps.backup import operator_files, operator_job, operator_manifest
 from steps.backup.operator_job import JobFailed, Timeouts
 from steps.backup.operator_manifest import Origin
 from steps.dumps import mysqlbackup
-from steps.dumps.catalog import NAMESPACE_FIELD, OPERATOR_REQUESTS
+from steps.dumps.catalog import OPERATOR_REQUESTS
 from steps.dumps.layout import InvalidDump, backup_prefix, dumps
 from steps.dumps.manifest import MANIFEST, Manifest
 from steps.dumps.mysqlbackup import PLURAL, MySQLBackupStatus, secret_name
+from steps.dumps.origin import origin_fields
 from steps.dumps.source_settings import SourceSettings, read_settings
 from steps.errors import BadParameters, StepError, Temporary, TimedOut
 from steps.kube.client import CLUSTER_LABEL, Kube, Object
@@ -149,7 +150,7 @@ def back_up(
     name = str(obj["metadata"]["name"])
     _create_s3_secret(kube, obj, settings)
     # Write a marker object, so that prune-backups can delete the dump if this step is killed and never resumed.
-    bucket.put(f"{OPERATOR_REQUESTS}/{name}", dumps({NAMESPACE_FIELD: kube.namespace}))
+    bucket.put(f"{OPERATOR_REQUESTS}/{name}", dumps(origin_fields(kube.namespace)))
     try:
         pod = operator_job.wait_for_completion(kube, bucket, name, patience).pod
         server = uuid_of(pod) if pod else ""

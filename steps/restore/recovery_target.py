@@ -10,6 +10,7 @@ from typing import Any
 
 from steps.binlogs.archive import archives_of
 from steps.binlogs.history_choice import check_unambiguous
+from steps.binlogs.installations import recovery_sources
 from steps.binlogs.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
 from steps.binlogs.values import parse_gtid, parse_gtids, parse_moment
 from steps.declare import option
@@ -117,6 +118,8 @@ def find_plan(
         )
     cluster, namespace, source = backups[0].cluster, backups[0].namespace, find_source(kube, backups[0])
     created = parse_time(source["metadata"]["creationTimestamp"]) if source else None
+    recreated = created if into == cluster else None
+    backups, foreign = recovery_sources(bucket, catalog, backups, backup == "latest", recreated)
     ignored = None
     if created and into == cluster and (earlier := [item for item in backups if item.begin < created]):
         # The target cluster was deleted and recreated under the same name.
@@ -124,6 +127,7 @@ def find_plan(
         backups, ignored, created = earlier, created, None
     for _ in poll(ARCHIVER_SECONDS, interval=1):
         archives = [item for item in archives_of(bucket, namespace, cluster) if not item.history.is_of_cluster(ignored)]
+        archives = [item for item in archives if item.history.name not in foreign]
         if backup == "latest":
             check_unambiguous(archives, backups, target.named)
         try:

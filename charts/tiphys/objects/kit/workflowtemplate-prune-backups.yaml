@@ -10,7 +10,8 @@ metadata:
 
       These backups are always kept: the newest one, the newest that passed verification, the newest that has not failed
       verification, and any that is being read. Rules that are left empty are taken from the cluster's annotation
-      `tiphys.dev/prune-backups` (such as `keep-daily=14 keep-monthly=12`), or else from the defaults.
+      `tiphys.dev/prune-backups` (such as `keep-daily=14 keep-monthly=12`), from its last value if it has disappeared, or else
+      from the defaults. Backups of other installations are kept unless `adopt` names their owner.
 
       Archived binlogs from before the oldest kept backup are also deleted. A run waits only for other prune runs on the same
       cluster. Backups, restores and drills do not wait for it.
@@ -50,6 +51,9 @@ spec:
           - "true"
           - "false"
         value: "true"
+      - name: adopt
+        description: Installations whose existing backups and binlogs of this cluster become ours, now and in later runs. Specify the IDs that a dry run shows, separated by commas, or `unknown` for data that records no owner. Cannot be set through a webhook.
+        value: ''
   artifactGC:
     strategy: Never
   entrypoint: prune-backups
@@ -122,6 +126,7 @@ spec:
           - "--max-age-days={{inputs.parameters.max-age-days}}"
           - "--max-count={{inputs.parameters.max-count}}"
           - "--dry-run={{inputs.parameters.dry-run}}"
+          - "--adopt={{inputs.parameters.adopt}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -260,6 +265,7 @@ spec:
           - name: max-age-days
           - name: max-count
           - name: dry-run
+          - name: adopt
           - name: s3-prefix
             valueFrom:
               configMapKeyRef:
