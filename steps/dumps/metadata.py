@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from steps.dumps import layout
 from steps.dumps.chunk_index import SUFFIX, chunk_length
-from steps.dumps.ddl_reader import TableShape, create_table, table_shape
+from steps.dumps.coverage import COMPLETE, Coverage
+from steps.dumps.ddl_reader import TableShape, create_table, statements, table_shape
 from steps.dumps.layout import InvalidDump
 from steps.dumps.manifest import MANIFEST, File, Manifest
 from steps.dumps.scope import Scope
@@ -17,6 +18,7 @@ from steps.dumps.source import Source, missing_file, read_all
 from steps.dumps.source_settings import SourceSettings
 from steps.errors import BadParameters, Refused
 from steps.log import Progress
+from steps.mysql.connection import quoted
 
 CONCURRENCY = 8
 """Number of metadata files to read concurrently. A dump has several such files for each table."""
@@ -99,6 +101,14 @@ class SchemaPlan:
         """The SQL that creates the schema and its libraries, events and routines."""
         return "".join(self.files.values())
 
+    def objects(self) -> Iterator[tuple[str, str]]:
+        """Yield the kind and the quoted, qualified name of each object to restore."""
+        prefix = f"{quoted(self.name)}."
+        yield from (("table", prefix + quoted(table.meta.table)) for table in self.tables)
+        yield from (("view", prefix + quoted(view.name.removeprefix(f"{self.name}."))) for view in self.views)
+        for sql in ("" if self.partial else self.ddl, *(table.triggers for table in self.tables)):
+            yield from {(statement.kind, statement.name) for statement in statements(sql) if statement.kind}
+
 
 @dataclass(frozen=True)
 class RestorePlan:
@@ -113,6 +123,7 @@ class RestorePlan:
         users: SQL that creates the accounts, or empty if they are not restored.
         settings: Settings of the source server, or empty if they were not recorded.
         cluster_spec: The stored InnoDBCluster of the source, or None.
+        coverage: The filters that the dump was made with.
     """
 
     place: str
@@ -125,6 +136,7 @@ class RestorePlan:
     users: str
     settings: SourceSettings = field(default_factory=SourceSettings)
     cluster_spec: object = None
+    coverage: Coverage = COMPLETE
 
     @property
     def scope(self) -> Scope:
@@ -258,6 +270,7 @@ def read_plan(
         users=reader.text_if_there(layout.USERS_SQL) if users and not only and not tables else "",
         settings=reader.manifest.settings if reader.manifest else SourceSettings(),
         cluster_spec=reader.manifest.cluster_spec if reader.manifest else None,
+        coverage=Coverage.of(instance.rest, reader.manifest, (item for each in schemas for item in each.objects())),
     )
 
 

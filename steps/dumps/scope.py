@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import itertools
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Any
 
 from steps.errors import BadParameters
 from steps.mysql.connection import query
+
+MAX_NAME_LENGTH = 64
+"""MySQL's limit for a schema name, in characters."""
 
 
 @dataclass(frozen=True)
@@ -57,6 +61,18 @@ def read_existing_objects(connection: Any) -> ExistingObjects:
     return ExistingObjects(
         frozenset(str(row[0]) for row in schemas), frozenset((str(schema), str(table)) for schema, table in tables)
     )
+
+
+def displaced_schema_name(schema: str, restore_id: str, taken: Collection[str] = (), word: str = "before") -> str:
+    """Return the name of the schema that receives the old tables of `schema`.
+
+    A long name is truncated, and a number is added if the name is in `taken`.
+    """
+    for number in itertools.count():
+        end = f"{number or ''}__{word}_{restore_id[:8]}"
+        if (name := schema[: MAX_NAME_LENGTH - len(end)] + end) not in taken:
+            return name
+    raise AssertionError("unreachable: itertools.count() is infinite")
 
 
 def parse_tables(names: Iterable[str]) -> list[tuple[str, str]]:

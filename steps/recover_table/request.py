@@ -12,10 +12,10 @@ from dataclasses import astuple, dataclass, replace
 
 from steps.binlogs.plan import RecoveryPlan
 from steps.binlogs.sql.tokens import Name
+from steps.dumps.scope import displaced_schema_name
 from steps.errors import BadParameters
 from steps.mysql.gtid import GtidSet
 from steps.parameters import Text
-from steps.restore.displaced_tables import displaced_schema_name
 from steps.restore.staging import ForeignKey
 from steps.restore.swap_children import ChildKey
 

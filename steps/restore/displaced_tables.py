@@ -14,28 +14,25 @@ the old tables.
 
 from __future__ import annotations
 
-import itertools
 import json
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from steps.dumps import ddl_writer, restore_state
+from steps.dumps.coverage import COMPLETE, Coverage
 from steps.dumps.ddl_reader import statements
 from steps.dumps.metadata import RestorePlan
 from steps.dumps.restore_state import SCHEMA, Restore
-from steps.dumps.scope import ExistingObjects, Scope
+from steps.dumps.scope import ExistingObjects, Scope, displaced_schema_name
 from steps.dumps.server_schema import read_libraries
 from steps.errors import Refused, StepError
 from steps.log import log
 from steps.mysql.connection import query, quoted
 from steps.restore import objects as load_objects
 from steps.restore.rows import Target
-
-MAX_NAME_LENGTH = 64
-"""MySQL's limit for a schema name, in characters."""
 
 _CREATE = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\s+(?:/\*!\d+ IF NOT EXISTS\*/\s*|IF NOT EXISTS\s+)?", re.IGNORECASE)
 _NAME = re.compile(r"`(?:[^`]|``)*`")
@@ -81,34 +78,30 @@ _ROLLBACK_ORDER = ("library", "function", "procedure", "grant", "key", "place-ho
 """The order in which objects are recreated after the tables. Events are last because they start running at once."""
 
 
-def displaced_schema_name(schema: str, restore_id: str, taken: Collection[str] = (), word: str = "before") -> str:
-    """Return the name of the schema that receives the old tables of `schema`.
-
-    A long name is truncated, and a number is added if the name is in `taken`.
-    """
-    for number in itertools.count():
-        end = f"{number or ''}__{word}_{restore_id[:8]}"
-        if (name := schema[: MAX_NAME_LENGTH - len(end)] + end) not in taken:
-            return name
-    raise AssertionError("unreachable: itertools.count() is infinite")
-
-
 def plan_moves(
-    connection: Any, scope: Scope, there: ExistingObjects, restore_id: str, keep_children: bool = False
+    connection: Any,
+    scope: Scope,
+    there: ExistingObjects,
+    restore_id: str,
+    keep_children: bool = False,
+    coverage: Coverage = COMPLETE,
 ) -> list[Move]:
     """Return the objects that a restore would replace, with the SQL to remove and recreate each. Nothing is changed.
+
+    Objects that the backup's filters left out are not replaced. If such a table is in a restored schema, it may have
+    foreign keys to the backup's tables.
 
     Raises:
         Refused: A table that is kept has a foreign key to a replaced table, and `keep_children` is false.
     """
-    moved = {(s, t) for s, t in there.tables if s in scope.schemas or (s, t) in scope.tables}
+    moved = {table for table in there.tables if is_replaced(table, scope, coverage)}
     whole = sorted(scope.schemas & there.schemas)
     if not moved and not whole:
         return []
     sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'VIEW'"
     views = sorted(moved & {(str(s), str(t)) for s, t in query(connection, sql)})
     tables = sorted(moved - set(views))
-    keys = _foreign_keys(connection, set(tables), keep_children)
+    keys = _foreign_keys(connection, set(tables), keep_children, scope, coverage)
     header = _header(connection)
     moves: list[Move] = []
     for schema in sorted({*whole, *(schema for schema, _ in moved)}):
@@ -116,7 +109,7 @@ def plan_moves(
         old_schema = displaced_schema_name(schema, restore_id, [move.name for move in moves])
         moves.append(Move("schema", schema, old_schema, "", definition))
     for schema in whole:
-        moves += stored_programs(connection, schema) + _grants(connection, schema)
+        moves += stored_programs(connection, schema, coverage) + _grants(connection, schema)
     moves += _triggers(connection, header, set(tables))
     moves += keys
     for schema, name in views:
@@ -131,7 +124,14 @@ def plan_moves(
     return moves
 
 
-def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: bool = False) -> list[Move]:
+def is_replaced(table: tuple[str, str], scope: Scope, coverage: Coverage) -> bool:
+    """Return whether a restore with `replace` moves an existing table aside, or drops an existing view."""
+    return table in scope.tables or (table[0] in scope.schemas and not coverage.leaves_out("table", *table))
+
+
+def _foreign_keys(
+    connection: Any, moved: set[tuple[str, str]], keep_children: bool, scope: Scope, coverage: Coverage
+) -> list[Move]:
     """Return the foreign keys by which tables in `moved` reference tables that stay in place.
 
     Raise Refused if a table that stays in place references a table in `moved`, unless `keep_children` is true.
@@ -141,7 +141,11 @@ def _foreign_keys(connection: Any, moved: set[tuple[str, str]], keep_children: b
         "SELECT constraint_schema, table_name, constraint_name, unique_constraint_schema, referenced_table_name"
         " FROM information_schema.referential_constraints",
     )
-    referencing = sorted(f"{s}.{t}" for s, t, _, s2, t2 in rows if (s2, t2) in moved and (s, t) not in moved)
+    referencing = sorted(
+        f"{s}.{t}"
+        for s, t, _, s2, t2 in rows
+        if (s2, t2) in moved and (s, t) not in moved and not (s in scope.schemas and coverage.contains("table", s2, t2))
+    )
     if referencing and not keep_children:
         raise Refused(
             f"Foreign keys of {', '.join(dict.fromkeys(referencing))} refer to tables that would be replaced. They "
@@ -166,8 +170,8 @@ def _header(connection: Any) -> ddl_writer.Header:
     return ddl_writer.Header("", str(query(connection, "SELECT VERSION()")[0][0]))
 
 
-def stored_programs(connection: Any, schema: str) -> list[Move]:
-    """Return a schema's events, routines and libraries."""
+def stored_programs(connection: Any, schema: str, coverage: Coverage = COMPLETE) -> list[Move]:
+    """Return a schema's events, routines and libraries, except those that the backup's filters left out."""
     header = _header(connection)
     events = query(connection, "SELECT event_name FROM information_schema.events WHERE event_schema = %s", [schema])
     routines = query(
@@ -180,6 +184,8 @@ def stored_programs(connection: Any, schema: str) -> list[Move]:
     named += [("library", name) for name in read_libraries(connection, schema)]
     moves = []
     for kind, name in named:
+        if coverage.leaves_out(kind, schema, name):
+            continue
         names: dict[str, Any] = {"libraries" if kind == "library" else f"{kind}s": [name]}
         back = ddl_writer.schema(connection, header, schema, **names)
         moves.append(Move(kind, schema, name, f"DROP {kind.upper()} {quoted(schema)}.{quoted(name)}", back))

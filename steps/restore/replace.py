@@ -16,10 +16,10 @@ from steps.dumps.metadata import RestorePlan
 from steps.dumps.restore_state import DISCARDING, STAGING_PHASES, SWAP, SWAPPED, Restore
 from steps.dumps.scope import read_existing_objects
 from steps.dumps.source import Source
-from steps.errors import StepError, Temporary
+from steps.errors import Refused, StepError, Temporary
 from steps.log import log
 from steps.mysql.connection import query, quoted
-from steps.restore import displaced_tables, old_rows, swap_programs, swap_triggers
+from steps.restore import displaced_tables, old_rows, swap_children, swap_programs, swap_triggers
 from steps.restore.grants import grant_privileges
 from steps.restore.indexes import ALTER_TIMEOUT_SECONDS
 from steps.restore.load_tables import load_tables, refuse_incomplete
@@ -28,7 +28,7 @@ from steps.restore.objects import create_events, drop_unused_accounts
 from steps.restore.old_snapshots import outlast_snapshots
 from steps.restore.rows import Target
 from steps.restore.short_locks import lock_tables, with_short_locks
-from steps.restore.staging import TemporaryNames, qualified, staged_plan
+from steps.restore.staging import TemporaryNames, live_name, qualified, staged_plan
 from steps.restore.swap import Swap
 from steps.restore.swap_catalog import CHECK, TRIGGER, Attached, read_catalog
 from steps.restore.swap_constraints import planned_constraints
@@ -77,6 +77,7 @@ def replace_tables(
     names = TemporaryNames(state)
     missing = MissingObjects(connection, state, live_names={staging: live for live, staging in names.schemas.items()})
     try:
+        plan = swap_triggers.with_kept_triggers(plan, displaced_tables.read_displaced(connection, state).of("trigger"))
         if state.phase in STAGING_PHASES:
             Swap(connection, state, plan, swap_triggers.read_triggers(plan)).check_names(connection)
             _stage(connection, source, target, plan, state, missing, parallel, accept, hooks)
@@ -130,11 +131,25 @@ def _stage(
         refuse_incomplete(connection, state)
     if hooks:
         hooks.check(state, missing)
+    else:
+        with target.session() as worker:
+            for item in _kept_child_keys(worker, plan):
+                if problem := swap_children.rehearse(worker, item, names):
+                    raise Refused(
+                        f"The foreign key {item}, a table that the backup left out, cannot refer to the backup's "
+                        f"{'.'.join(item.key.parent)}: {problem}. Drop that key, or restore from a different backup."
+                    )
     seconds = next(restore.seconds for restore in restore_state.read_restores(connection) if restore.id == state.id)
     outlast_snapshots(target, staged.tables, seconds)
     pending, _ = restore_state.swap_markers(state)
     query(connection, f"CREATE TABLE IF NOT EXISTS {qualified(pending)} (id INT PRIMARY KEY)")
     restore_state.enter_phase(connection, state, SWAP)
+
+
+def _kept_child_keys(connection: Any, plan: RestorePlan) -> list[swap_children.ChildKey]:
+    """Return the foreign keys from tables that the backup left out to the restored tables."""
+    keys = swap_children.read_child_keys(connection, {live_name(table) for table in plan.tables})
+    return [item for item in keys if plan.coverage.leaves_out("table", *item.child)]
 
 
 def _finish(
@@ -165,6 +180,8 @@ def _compare(connection: Any, target: Target, plan: RestorePlan, state: Restore)
     with target.session(ALTER_TIMEOUT_SECONDS) as worker:
         results = old_rows.compare_old_tables(worker, aside)
         old_rows.log_orphans(worker, planned_constraints(plan)[1])
+        for item in _kept_child_keys(worker, plan):
+            old_rows.count_orphans(worker, item.child, item.key)
     displaced_tables.save_moves(connection, state, [*(m for m in aside.moves if m.kind != old_rows.KIND), *results])
 
 

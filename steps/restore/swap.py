@@ -17,6 +17,7 @@ from dataclasses import replace
 from typing import Any
 
 from steps.dumps import restore_state
+from steps.dumps.coverage import COMPLETE
 from steps.dumps.metadata import RestorePlan
 from steps.dumps.restore_state import SCHEMA, Restore
 from steps.dumps.scope import ExistingObjects
@@ -110,8 +111,8 @@ class Swap:
 
     def _is_old(self, table: Name) -> bool:
         """Return whether the swap replaces this existing table."""
-        scope = self._restore.scope
-        return (table[0] in scope.schemas or table in scope.tables) and not self._is_temporary(table)
+        replaced = displaced_tables.is_replaced(table, self._restore.scope, self._plan.coverage)
+        return replaced and not self._is_temporary(table)
 
     def _location(self, table: Name, catalog: Catalog) -> Name:
         """Return the current schema and name of a staged table that has not replaced its live table yet."""
@@ -124,9 +125,9 @@ class Swap:
         """Save the current definitions of the objects to be replaced, because they may have changed during the load."""
         existing = ExistingObjects(catalog.schemas, frozenset(filter(self._is_old, catalog.tables | catalog.views)))
         moves = displaced_tables.plan_moves(
-            connection, self._restore.scope, existing, self._restore.id, self._keep_children
+            connection, self._restore.scope, existing, self._restore.id, self._keep_children, self._plan.coverage
         )
-        if self._keep_children:
+        if self._keep_children or self._plan.coverage != COMPLETE:
             keys = swap_children.read_child_keys(connection, existing.tables)
             moves += [key.move(connection, swap_children.KEPT) for key in keys if not self._is_temporary(key.child)]
         recorded = displaced_tables.read_displaced(self._state, self._restore).of("check", swap_children.LOST)

@@ -83,7 +83,11 @@ def replace_programs(connection: Any, plan: RestorePlan, missing: MissingObjects
         # Run ALTER DATABASE only if the options differ, because it waits for every transaction in the schema.
         if live_definition.rpartition("`")[2] != created.rpartition("`")[2]:
             alter_schema(connection, schema.name, created)
-    live = [move for schema in _whole(plan) for move in displaced_tables.stored_programs(connection, schema.name)]
+    live = [
+        move
+        for schema in _whole(plan)
+        for move in displaced_tables.stored_programs(connection, schema.name, plan.coverage)
+    ]
     for move in live:
         if move.kind == "event":
             query(connection, move.away)
@@ -130,7 +134,8 @@ def _replace_views(connection: Any, plan: RestorePlan, missing: MissingObjects) 
     wanted = {(schema, view.name.removeprefix(f"{schema}.")) for schema, view in views}
     if whole := [schema.name for schema in _whole(plan)]:
         for name in sorted(read_catalog(connection, whole).views - wanted):
-            query(connection, f"DROP VIEW {qualified(name)}")
+            if not plan.coverage.leaves_out("table", *name):
+                query(connection, f"DROP VIEW {qualified(name)}")
 
 
 def _whole(plan: RestorePlan) -> list[SchemaPlan]:

@@ -9,8 +9,8 @@ runs only once per write even if the restore is killed between those two stateme
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, replace
 from typing import Any
 
 from steps.dumps.ddl_reader import statements
@@ -18,6 +18,7 @@ from steps.dumps.metadata import RestorePlan, SchemaPlan, TablePlan
 from steps.errors import StepError
 from steps.mysql.connection import query, quoted, refuses_statement
 from steps.restore.adapt_program import without_version_comment
+from steps.restore.displaced_tables import Move
 from steps.restore.missing import MissingObjects
 from steps.restore.rows import SQL_MODE
 from steps.restore.staging import Name, TemporaryNames, create_schema_statement, live_name, qualified
@@ -26,7 +27,7 @@ from steps.restore.swap_catalog import TRIGGER, Attached
 _NAME = r"""(?:`(?:[^`]|``)*`|"(?:[^"]|"")*"|[\w$]+)"""
 _CREATE = re.compile(
     rf"(?P<head>CREATE\s+(?:DEFINER\s*=\s*{_NAME}@{_NAME}\s+)?TRIGGER)\s+(?:{_NAME}\.)?(?P<name>{_NAME})\s+"
-    rf"(?P<event>\w+\s+\w+)\s+ON\s+(?:{_NAME}\.)?{_NAME}\s+FOR\s+EACH\s+ROW\b\s*(?P<body>.*)",
+    rf"(?P<event>\w+\s+\w+)\s+ON\s+(?:{_NAME}\.)?(?P<table>{_NAME})\s+FOR\s+EACH\s+ROW\b\s*(?P<body>.*)",
     re.IGNORECASE | re.DOTALL,
 )
 _SETTING = re.compile(r"(?:/\*!\d+ )?SET\s+(\w+)\s*=[^@]*", re.IGNORECASE)
@@ -69,6 +70,27 @@ def read_triggers(plan: RestorePlan) -> list[Trigger]:
     return [trigger for s in plan.schemas for table in s.tables if table.triggers for trigger in _triggers_of(s, table)]
 
 
+def with_kept_triggers(plan: RestorePlan, live: Iterable[Move]) -> RestorePlan:
+    """Add the live triggers that the dump's filters left out to the plan, so that the new tables get them too."""
+    kept: dict[Name, str] = {}
+    for move in live:
+        for statement in statements(move.back):
+            if created := _CREATE.match(without_version_comment(statement.sql)):
+                table = move.schema, _plain(created["table"])
+                if plan.coverage.leaves_out("trigger", move.schema, move.name, table[1]):
+                    kept[table] = kept.get(table, "") + move.back
+
+    def extend(schema: SchemaPlan) -> SchemaPlan:
+        tables = (replace(each, triggers=each.triggers + kept.get(live_name(each), "")) for each in schema.tables)
+        return replace(schema, tables=tuple(tables))
+
+    return replace(plan, schemas=tuple(map(extend, plan.schemas))) if kept else plan
+
+
+def _plain(name: str) -> str:
+    return name[1:-1].replace(name[0] * 2, name[0]) if name[0] in '`"' else name
+
+
 def _triggers_of(schema: SchemaPlan, table: TablePlan) -> list[Trigger]:
     found = []
     settings: dict[str, str] = {}
@@ -76,9 +98,7 @@ def _triggers_of(schema: SchemaPlan, table: TablePlan) -> list[Trigger]:
     for statement in statements(table.triggers):
         sql = without_version_comment(statement.sql)
         if created := _CREATE.match(sql):
-            name = created["name"]
-            if name[0] in '`"':
-                name = name[1:-1].replace(name[0] * 2, name[0])
+            name = _plain(created["name"])
             collation = "" if schema.partial else database or create_schema_statement(schema)
             head, event, body = created.group("head", "event", "body")
             found.append(Trigger(live_name(table), name, head, event, body, tuple(settings.values()), collation))
