@@ -11,7 +11,8 @@ DESCRIPTION = """\
 Fills a cluster with sample data: employees with their departments, titles and salaries, linked by foreign keys. The
 same seed and number of rows always give the same data. If a load is interrupted, run it again to continue.
 
-A schema that this template did not create is not touched, unless `replace` is set.
+A schema with objects that this template did not create is refused. With `replace`, such tables are moved to a schema
+named `SCHEMA__before_ID`. Views, routines, triggers and events cannot be moved, so they are always refused.
 """
 
 

@@ -11,7 +11,15 @@ from steps.declare import option, parameter, step, target_options
 from steps.errors import StepError, Temporary
 from steps.kube import client
 from steps.load_sample_data.data import MIN_ROWS, plan_blocks
-from steps.load_sample_data.load import DataSet, choose_action, count_rows, create_schema, inspect_schema, load
+from steps.load_sample_data.load import (
+    DataSet,
+    choose_action,
+    count_rows,
+    create_schema,
+    inspect_schema,
+    load,
+    move_aside,
+)
 from steps.log import log, progress
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
 from steps.mysql.replication_wait import wait_until_applied
@@ -32,6 +40,7 @@ class LoadSampleDataOutputs:
         "The action taken: made (the data was loaded), resumed (an interrupted load was completed) or nothing.",
         is_global=True,
     )
+    aside: str = parameter("Schema that holds the tables that were moved aside, if any.", is_global=True, default="")
 
 
 @step("load-sample-data")
@@ -54,9 +63,9 @@ class LoadSampleDataOutputs:
     "--replace",
     type=click.BOOL,
     default=False,
-    help="Drop the schema and all of its data first. Without this option, the run is refused if the schema has "
-    "tables that load-sample-data did not create. A sample schema with a different seed or number of rows is always "
-    "dropped and recreated.",
+    help="Load the schema anew. Tables that load-sample-data did not create are moved to a schema named "
+    "SCHEMA__before_ID; without this option, the run is refused if there are any. A sample schema with a different "
+    "seed or number of rows is always recreated.",
 )
 def load_sample_data(
     namespace: str, cluster: str, rows: int, schema: str, seed: int, parallel: int, replace: bool
@@ -82,7 +91,7 @@ def fill(
     """Load a data set into `schema` on the primary of `topology`.
 
     Raises:
-        Refused: The schema has tables that load-sample-data did not create.
+        Refused: The schema has objects that load-sample-data did not create.
         StepError: The final row count differs from the requested one.
     """
     assert topology.primary is not None
@@ -92,7 +101,9 @@ def fill(
         found = inspect_schema(connection, schema)
         action = choose_action(found, schema, wanted, replace)
         log("schema-inspected", schema=schema, exists=found.exists, blocks_there=len(found.done), decision=action)
+        aside = ""
         if action == "make":
+            aside = move_aside(connection, schema, found, replace)
             create_schema(connection, schema, wanted)
         done = found.done if action != "make" else frozenset[int]()
         todo = [block for block in plan_blocks(wanted.rows) if block.number not in done]
@@ -106,7 +117,7 @@ def fill(
     if count != wanted.rows:
         raise StepError(
             f"Schema {schema} has {count} rows instead of the requested {wanted.rows}, so another client has changed "
-            "it. Set replace=true to drop and recreate the schema, which deletes those changes."
+            "it. Set replace=true to load the schema anew."
         )
     wait_until_applied(topology, credentials, gtids)
     return LoadSampleDataOutputs(
@@ -115,4 +126,5 @@ def fill(
         seconds=round(seconds, 3),
         seconds_applied=round(time.monotonic() - started, 3),
         change={"nothing": "nothing", "resume": "resumed", "make": "made"}[action],
+        aside=aside,
     )
