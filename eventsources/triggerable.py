@@ -54,7 +54,7 @@ WITHHELD: dict[str, frozenset[str]] = {
     "game-day": frozenset({"allow-outage"}),
     # The MySQL operator's namespace is the same for every run, so webhook callers have no reason to set it.
     "incident-report": frozenset({"operator-namespace"}),
-    # Webhook callers may not set `replace`, because it drops a schema regardless of its contents.
+    # Webhook callers may not set `replace`, because it moves a schema's tables aside.
     "load-sample-data": frozenset({"replace"}),
     # Only a manual run may allow data loss or drain a node that does not host a member.
     "node-drain-drill": BRAKES | APPLICATION | {"node", "target", *LOSSES},
@@ -65,7 +65,8 @@ WITHHELD: dict[str, frozenset[str]] = {
     # Webhook callers may not set `replace`, because it overwrites existing tables with the restored ones.
     # Webhook callers may not set `like`, because it starts pods with another cluster's service account and Secrets.
     # `restore` can create a cluster, so the restrictions on `deploy-cluster` parameters apply to it too.
-    "restore": frozenset({"replace", "like", "mycnf", "environment", "drills", "backups", "binlogs"}),
+    # Webhook callers may not set `abandon`, because it lets the next backup copy partly restored data.
+    "restore": frozenset({"replace", "abandon", "like", "mycnf", "environment", "drills", "backups", "binlogs"}),
     # Webhook callers may not set `allow-outage`, because it overrides a safety check.
     "scale-cluster": frozenset({"allow-outage"}),
     "rolling-restart": APPLICATION | {"allow-outage"},

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from hera.workflows import Steps, WorkflowTemplate
+from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
+from hera.workflows.models import EnvVar
 
 from steps.deploy_cluster.step import deploy_cluster
+from steps.dumps.restore_request import VARIABLE
 from steps.restore.create_copy import create_copy
 from steps.restore.find_backup import find_backup
 from steps.restore.physical.step import clone_backup
@@ -19,7 +21,8 @@ into a cluster that is in use. Restoring a whole backup also recreates missing a
 
 Nothing is overwritten, so the restore is refused if a table already exists. With `replace`, tables are loaded into
 staging schemas and then swapped in atomically, and the old tables move to schemas named `SCHEMA__before_ID`. All files
-and row counts are checked. If a restore is interrupted, run it again to continue.
+and row counts are checked. If a restore is interrupted, run it again to continue. `replace` keeps the
+objects that the backup's filters left out. `dry-run` lists what would be created, replaced and kept.
 
 With `create`, set `like=backup` to give the new cluster the storage, resources, settings, TLS, placement and service
 account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
@@ -31,9 +34,12 @@ With `until`, `until-gtid`, `before-gtid` or `skip-gtid`, it replays the cluster
 It can also read dumps from MySQL Shell and from Oracle's operator (MySQLBackup) in a folder under `backups/`.
 """
 
+LAST = ("abandon", "dry-run")
 CREATE = "{{workflow.parameters.create}} == true"
-COPY = CREATE + " && '{{workflow.parameters.like}}' != ''"
-CLONE = CREATE + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"
+EXISTING = "{{workflow.parameters.create}} != true"
+GOES_ON = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
+COPY = GOES_ON + " && '{{workflow.parameters.like}}' != ''"
+CLONE = GOES_ON + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"
 
 
 def build() -> WorkflowTemplate:
@@ -41,22 +47,24 @@ def build() -> WorkflowTemplate:
 
     If `create` is set, a run deploys a cluster with the backup's version and settings before it restores the data.
     """
+    parameters = {each.name: each for each in workflow_parameters([restore, find_backup, deploy_cluster])}
+    form = grouped(
+        [each for name, each in parameters.items() if name not in ("grow-to", "chosen", *LAST)],
+        {
+            "Point in time": ["until", "until-gtid", "before-gtid", "skip-gtid"],
+            "New cluster": [
+                "like",
+                *(each.name for each in deploy_cluster.parameters if each.name != "cluster"),
+                "clone",
+            ],
+        },
+    )
     with runbook(
         "restore",
         title="Restore a backup",
         summary="Restores a backup, or selected tables from it.",
         description=DESCRIPTION,
-        parameters=grouped(
-            [each for each in workflow_parameters([restore, find_backup, deploy_cluster]) if each.name != "grow-to"],
-            {
-                "Point in time": ["until", "until-gtid", "before-gtid", "skip-gtid"],
-                "New cluster": [
-                    "like",
-                    *(each.name for each in deploy_cluster.parameters if each.name != "cluster"),
-                    "clone",
-                ],
-            },
-        ),
+        parameters=[*form, *(parameters[name] for name in LAST)],
     ) as template:
         find_container = container(
             find_backup, s3=True, backup_key=True, size=READING
@@ -67,15 +75,31 @@ def build() -> WorkflowTemplate:
         deploy_container = container(deploy_cluster)
         restore_container = container(restore, s3=True, backup_key=True, size=MOVING)
         restore_container.name = "restore-backup"
-        with Steps(name="restore"):
-            call(find_backup, find_container, when=CREATE)
-            call(clone_backup, clone_container, when=CLONE, values={"backup": _found("found")})
+        grow_to = {"grow-to": "{{workflow.parameters.servers}}"}
+        # find-backup has no condition here, because some Argo versions hang if a step reads a skipped step's output.
+        with Steps(name="create-and-restore") as create:
+            call(find_backup, find_container)
+            cloning = call(clone_backup, clone_container, when=CLONE, values={"backup": _found("found")})
             for_copy = {"backup": "found", "start-with": "servers", "version": "version", "mycnf": "overrides"}
-            call(create_copy, copy_container, when=COPY, values={key: _found(name) for key, name in for_copy.items()})
+            values = {key: _found(name) for key, name in for_copy.items()}
+            copying = call(create_copy, copy_container, when=COPY, values=values)
             from_backup = {name: _found(name) for name in ("version", "servers", "mycnf", "routers", "storage")}
-            call(deploy_cluster, deploy_container, when=CREATE, values=from_backup)
-            call(restore, restore_container, values={"grow-to": "{{workflow.parameters.servers}}"})
+            deploying = call(deploy_cluster, deploy_container, when=GOES_ON, values=from_backup)
+            call(restore, restore_container, values={**grow_to, "chosen": _found("found")})
+        for step, creator in ((cloning, clone_container), (copying, copy_container), (deploying, deploy_container)):
+            _pass_request(step, creator)
+        with Steps(name="restore"):
+            Step(name="create-and-restore", template=create.name, when=CREATE)
+            call(restore, restore_container, when=EXISTING, values={**grow_to, "chosen": ""})
     return template
+
+
+def _pass_request(step: Step, creator: Container) -> None:
+    """Pass the restore's parameters to a step that may create the cluster, which stores them in an annotation."""
+    assert isinstance(step.arguments, list) and isinstance(creator.inputs, list) and isinstance(creator.env, list)
+    step.arguments.append(Parameter(name="request", value=_found("request")))
+    creator.inputs.append(Parameter(name="request", value=""))
+    creator.env.append(EnvVar(name=VARIABLE, value="{{inputs.parameters.request}}"))
 
 
 def _found(output: str) -> str:

@@ -8,6 +8,7 @@ from dataclasses import replace
 import click
 
 from steps.declare import option, step, target_options
+from steps.dumps.restore_request import mark_new_cluster
 from steps.errors import Refused
 from steps.kube import client
 from steps.kube.client import Kube, Object
@@ -110,6 +111,7 @@ def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest,
     if kube.find("secrets", secret_name(cluster)) is None:
         kube.create("secrets", root_secret(cluster, new_password()))
         log("secret-created", secret=secret_name(cluster))
+    mark_new_cluster(resource)
     created = kube.create("innodbclusters", resource)
     uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
     log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import click
 
+from steps import options
 from steps.declare import option, parameter, step, target_options
 from steps.dumps.manifest import PHYSICAL
 from steps.dumps.metadata import RestorePlan, read_plan
+from steps.dumps.restore_request import CHOSEN, encode, parameters_of
 from steps.errors import BadParameters, Refused
 from steps.kube import client
 from steps.kube.client import Kube
@@ -27,19 +30,18 @@ from steps.mysql.innodbcluster import (
     version_for,
 )
 from steps.mysql.source_spec import SourceSpec
-from steps.mysql.topology import read_topology
 from steps.restore import request
 from steps.restore.cloning import can_start_alone, is_worth_cloning
 from steps.restore.conflicts import foresee
 from steps.restore.deployment import new_copy, plain_cluster, resumed_copy
 from steps.restore.extensions import has_extensions
 from steps.restore.foreign_dumps import is_foreign
+from steps.restore.lease import reserve_backup
 from steps.restore.like import like, read_source
 from steps.restore.load import check_empty, check_tables, is_older
 from steps.restore.physical.choice import NewCluster, check_same_backup, open_backup, unfinished_backup
 from steps.restore.recovery import begun_backup
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
-from steps.restore.rows import Target
 from steps.restore.stranded_servers import wait_for_servers
 from steps.s3.bucket import Bucket
 
@@ -63,6 +65,8 @@ class FindBackupOutputs:
         default="",
     )
     kind: str = parameter("Kind of the backup: dump or physical.", default="dump")
+    goes_on: bool = parameter("Whether the cluster is to be deployed. It is false in a dry run.", default=True)
+    request: str = parameter("The encoded parameters of the restore, for the new cluster's annotation.", default="")
 
 
 @step("find-backup")
@@ -100,6 +104,9 @@ class FindBackupOutputs:
 @like
 @option("--routers", type=click.IntRange(0, 9), default=2, help="Number of MySQL Routers, which clients connect to.")
 @option("--storage", type=QUANTITY, default="5Gi", help="Volume size of each server in a new cluster.")
+@request.keep_events_disabled
+@request.abandon
+@options.dry_run
 def find_backup(
     namespace: str,
     cluster: str,
@@ -120,6 +127,9 @@ def find_backup(
     like: str | None = None,
     routers: int = DEFAULT_REQUEST.routers,
     storage: str = DEFAULT_REQUEST.storage,
+    keep_events_disabled: bool = False,
+    abandon: bool = False,
+    dry_run: bool = False,
 ) -> FindBackupOutputs:
     """Find the backup and check that it can be restored. No data is changed.
 
@@ -129,10 +139,23 @@ def find_backup(
     are accepted.
     """
     request.check_options(backup, from_cluster)
+    request.check_abandon(abandon, create=True)
     recovery_target = parse_target(until, until_gtid, before_gtid, skip_gtid, partial=bool(schemas or tables))
     kube = client.connect(namespace)
     bucket = Bucket.from_environment(connections=16)
     replayed, recovery = 0, None
+    parameters = parameters_of(backup=backup, from_cluster=from_cluster, create=True, schemas=schemas, tables=tables)
+    parameters |= parameters_of(until=until, until_gtid=until_gtid, before_gtid=before_gtid, skip_gtid=skip_gtid)
+    parameters |= parameters_of(invisible_key=invisible_key, accept_missing=accept_missing, servers=servers, like=like)
+    parameters |= parameters_of(keep_events_disabled=keep_events_disabled)
+
+    def protect(name: str) -> None:
+        if not dry_run:
+            reserve_backup(bucket, name, os.environ.get("TIPHYS_WORKFLOW", ""))
+
+    def with_request(outputs: FindBackupOutputs) -> FindBackupOutputs:
+        return replace(outputs, goes_on=not dry_run, request=encode({**parameters, CHOSEN: outputs.found}))
+
     try:
         needs_dump = [
             f"{name} applies only to a dump"
@@ -141,9 +164,12 @@ def find_backup(
         ]
         requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage)
         new = NewCluster(kube, bucket, cluster, requested, like, needs_dump)
-        if begun := unfinished_backup(kube.find("innodbclusters", cluster)):
+        existing = kube.find("innodbclusters", cluster)
+        if begun := unfinished_backup(existing):
             check_same_backup(bucket, cluster, begun, backup, (namespace, from_cluster or cluster))
             backup = begun
+        elif existing and backup == "latest":
+            backup = request.first_choice(request.current_primary(kube, existing), existing, parameters)
         candidates = [] if is_foreign(backup) else new.candidates(backup, from_cluster or cluster)
         physical = [item.name for item in candidates if item.physical]
         if recovery_target:
@@ -153,15 +179,17 @@ def find_backup(
         elif candidates and candidates[0].physical:
             backup = candidates[0].name
         if backup in physical:
-            return _physical_outputs(new, backup, recovery=bool(recovery_target))
+            protect(backup)
+            return with_request(_physical_outputs(new, backup, recovery=bool(recovery_target) and not dry_run))
         found = request.resolve(
             kube, bucket, cluster=cluster, backup=backup, from_cluster=from_cluster, schemas=schemas, tables=tables
         )
+        if found.ours:
+            protect(found.name)
         plan = read_plan(found.source, found.schemas, found.tables)
         check_tables(plan.tables, invisible_key)
         if recovery and (recovery.skipped or recovery.backup.exclude) and not accept_missing:
             foresee(recovery, plan, recovery.archive.history.administrator, invisible_key, accept_missing)
-        existing = kube.find("innodbclusters", cluster)
         wanted = ClusterRequest(servers, routers, mycnf=mycnf or "", storage=storage)
         if not like:
             deployment = plain_cluster(plan, cluster, wanted, existing, replay=bool(recovery_target))
@@ -171,7 +199,7 @@ def find_backup(
             source = read_source(kube, like, found.source, found.name)
             deployment = new_copy(plan, cluster, wanted, source, replay=bool(recovery_target))
         if existing is not None:
-            _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(recovery_target))
+            _check_cluster_is_empty(kube, cluster, plan, invisible_key, recovery=bool(recovery_target), dry_run=dry_run)
             deploy_version = version or ""  # If this is empty, deploy-cluster keeps the cluster's version.
         else:
             deploy_version = _version(plan, version)
@@ -188,7 +216,7 @@ def find_backup(
     cloning = clone == "always" or (clone == "auto" and (is_worth_cloning(plan, replayed) or has_extensions(plan)))
     if deployment.warning:
         log("warning-given", message=deployment.warning)
-    return FindBackupOutputs(
+    outputs = FindBackupOutputs(
         found=found.name,
         version=deploy_version,
         servers=1 if cloning and can_start_alone(kube, cluster) else deployment.request.servers,
@@ -198,6 +226,7 @@ def find_backup(
         overrides=deployment.overrides,
         not_copied=", ".join(deployment.not_copied),
     )
+    return with_request(outputs)
 
 
 def _physical_outputs(new: NewCluster, name: str, *, recovery: bool) -> FindBackupOutputs:
@@ -238,7 +267,7 @@ def _version(plan: RestorePlan, requested: str | None) -> str:
 
 
 def _check_cluster_is_empty(
-    kube: Kube, cluster: str, plan: RestorePlan, invisible_key: bool, *, recovery: bool
+    kube: Kube, cluster: str, plan: RestorePlan, invisible_key: bool, *, recovery: bool, dry_run: bool
 ) -> None:
     """Raise Refused if the cluster contains data.
 
@@ -246,13 +275,11 @@ def _check_cluster_is_empty(
     """
     resource = kube.cluster(cluster)
     credentials = root_credentials(kube, resource)
-    if recovery and (resource.get("status") or {}).get("createTime"):
+    if recovery and not dry_run and (resource.get("status") or {}).get("createTime"):
         # A server that restarted during an earlier binlog replay cannot rejoin the group by itself.
         # Make restarted servers rejoin the group now, or deploy-cluster would time out while it waits for them.
         wait_for_servers(kube, cluster, credentials)
-    primary = read_topology(kube, cluster, credentials=credentials).primary
-    if primary is not None and primary.address:
-        target = Target(primary.address, credentials)
+    if target := request.current_primary(kube, resource):
         if recovery and begun_backup(target):
             return
         with target.session() as connection:

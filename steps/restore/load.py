@@ -13,6 +13,7 @@ from steps.declare import parameter
 from steps.dumps import restore_state
 from steps.dumps.manifest import MANIFEST
 from steps.dumps.metadata import NEVER_RESTORED, RestorePlan, TablePlan, read_plan
+from steps.dumps.restore_request import Parameters, save_parameters
 from steps.dumps.restore_resume import find_resumable
 from steps.dumps.restore_state import LOCK, Restore
 from steps.dumps.scope import ExistingObjects, read_existing_objects
@@ -90,6 +91,7 @@ class RestoreOutputs:
         is_global=True,
         default="",
     )
+    plan: str = parameter("What a dry run would do, or what was abandoned.", is_global=True, default="")
 
 
 def restore_from(
@@ -109,6 +111,7 @@ def restore_from(
     keep_events_disabled: bool = False,
     plan: RestorePlan | None = None,
     hooks: Hooks | None = None,
+    parameters: Parameters | None = None,
 ) -> RestoreOutputs:
     """Restore a dump into the group whose primary is `target`.
 
@@ -125,6 +128,7 @@ def restore_from(
         accept_missing: Replace existing objects even if the server rejects some of the restored ones.
         keep_events_disabled: Create scheduled events with the status DISABLED.
         plan: The objects to restore, instead of those that `only` and `tables` select.
+        parameters: The run's parameters, which are stored with a new restore.
 
     Raises:
         Refused: The restore would overwrite data, or the cluster cannot load the dump. Nothing was changed.
@@ -153,7 +157,7 @@ def restore_from(
                 "Another restore is running on this cluster. Wait for it to finish, then run this restore again."
             )
         prepare_cluster(target, plan, accept_missing=accept_missing)
-        state = _begin(connection, target, plan, options, keep_children=bool(hooks))
+        state = _begin(connection, target, plan, options, keep_children=bool(hooks), parameters=parameters)
         if state.phase != "done":
             if state.phase in restore_state.REPLACE_PHASES:
                 replace_tables(connection, source, target, plan, state, parallel, accept_missing, hooks)
@@ -264,7 +268,14 @@ def _refuse_other_schemas(existing: ExistingObjects) -> None:
         )
 
 
-def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreOptions, keep_children: bool) -> Restore:
+def _begin(
+    connection: Any,
+    target: Target,
+    plan: RestorePlan,
+    options: RestoreOptions,
+    keep_children: bool,
+    parameters: Parameters | None,
+) -> Restore:
     """Return the state of a resumable restore of the same dump and objects, or else record a new restore."""
     existing = read_existing_objects(connection)
     restores = restore_state.read_restores(connection)
@@ -292,17 +303,19 @@ def _begin(connection: Any, target: Target, plan: RestorePlan, options: RestoreO
         # Skip the backup's accounts, because their old credentials could give access to this cluster's other schemas.
         log("accounts-skipped", accounts=accounts, because="the cluster has other schemas", schemas=unrelated)
         accounts = []
-    return restore_state.begin_restore(
+    state = restore_state.begin_restore(
         connection,
         plan,
         options.workflow,
         options.invisible_key,
         accounts,
         gtids=("wanted" if options.take_gtids else "not-asked") if new else "not-new",
-        aside=displaced_tables.plan_moves(connection, plan.scope, existing, restore_id, keep_children),
+        aside=displaced_tables.plan_moves(connection, plan.scope, existing, restore_id, keep_children, plan.coverage),
         restore_id=restore_id,
         staged=options.replace and not options.must_be_empty and bool(plan.schemas),
     )
+    save_parameters(connection, state.id, parameters)
+    return state
 
 
 def _run_or_roll_back(

@@ -15,6 +15,7 @@ from steps.binlogs.replay import check_limits, executed
 from steps.binlogs.spans import gtids_of
 from steps.dumps.layout import backup_prefix
 from steps.dumps.metadata import NEVER_RESTORED, RestorePlan, read_plan
+from steps.dumps.restore_request import RECOVERY, Parameters, save_parameters
 from steps.dumps.scope import read_existing_objects
 from steps.dumps.source import S3Source
 from steps.errors import Refused, Temporary
@@ -52,6 +53,7 @@ def recover(
     accept_missing: bool = False,
     later_settings: Mapping[str, str] | None = None,
     keep_events_disabled: bool = False,
+    parameters: Parameters | None = None,
 ) -> RestoreOutputs:
     """Recover an empty cluster to the plan's target, or resume its unfinished recovery.
 
@@ -85,6 +87,7 @@ def recover(
             state.source_values = source_values(connection, dump)
             temporary_settings.remember(connection, state, [*SETTINGS, *state.source_values])
             state.save(connection)
+            save_parameters(connection, RECOVERY, parameters)
         during = {**SETTINGS, **state.source_values}
         temporary_settings.persist(target, {name: during[name] for name in during if name in state.settings})
         _check_progress(connection, plan, state)
@@ -115,6 +118,19 @@ def recover(
         state.save(connection)
     log("recovery-finished", last_gtid=outputs.last_gtid, committed=outputs.last_committed, next=outputs.next_gtid)
     return outputs
+
+
+def check_recovery(target: Target, plan: RecoveryPlan, invisible_key: bool, accept_missing: bool) -> None:
+    """Raise Refused if `recover` would refuse to start or resume on this cluster. Nothing is changed."""
+    with target.session() as connection:
+        check_limits(connection, plan)
+        if (state := read_recovery(connection)) and not state.done:
+            _check_progress(connection, plan, state)
+            return
+        source = S3Source(plan.archive.bucket, backup_prefix(plan.backup.name))
+        dump = _check_cluster(connection, source, plan, invisible_key)
+    foresee(plan, dump, target.credentials.user, invisible_key, accept_missing)
+    prepare_cluster(target, dump, replay=True, accept_missing=accept_missing, dry_run=True)
 
 
 def begun_backup(target: Target) -> str:

@@ -10,13 +10,20 @@ import click
 from steps.declare import option
 from steps.dumps.catalog import find_backup, parse_backup, read_catalog, read_head
 from steps.dumps.layout import InvalidDump, backup_prefix
+from steps.dumps.restore_request import ANNOTATION, CHOSEN, Parameters, decode
+from steps.dumps.restore_unfinished import UnfinishedRestore, continued_backup, read_unfinished
 from steps.dumps.scope import parse_tables
 from steps.dumps.source import S3Source
 from steps.errors import BadParameters
-from steps.kube.client import Kube
+from steps.kube.client import Kube, Object
+from steps.kube.pods import name_of
+from steps.mysql.connection import root_credentials
+from steps.mysql.source_spec import lookup
+from steps.mysql.topology import read_topology
 from steps.parameters import CLUSTER_NAME, Text
 from steps.restore.foreign_dumps import BACKUP, find_foreign, is_foreign
 from steps.restore.partial_backups import best_of_latest, log_choice
+from steps.restore.rows import Target
 from steps.s3.bucket import Bucket, ObjectNotFound
 
 SCHEMA_NAMES = Text("names of schemas, separated by commas", "A-Za-z0-9_,$-", 2000, form="names")
@@ -61,6 +68,19 @@ accept_missing = option(
     help="Succeed even if the server refuses some objects of the backup, or if they conflict with skipped transactions "
     "or excluded tables. These objects are always listed in the result.",
 )
+keep_events_disabled = option(
+    "--keep-events-disabled",
+    type=click.BOOL,
+    default=False,
+    help="Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.",
+)
+abandon = option(
+    "--abandon",
+    type=click.BOOL,
+    default=False,
+    help="Give up the unfinished restore of this backup and keep the data as it is, so that the cluster can be backed "
+    "up again. With backup=latest, every unfinished restore is abandoned.",
+)
 
 
 @dataclass(frozen=True)
@@ -87,6 +107,34 @@ def check_options(backup: str, from_cluster: str | None) -> None:
     """Raise BadParameters if from-cluster is combined with a backup other than ``latest``."""
     if from_cluster and backup != "latest":
         raise BadParameters(f"from-cluster={from_cluster} can only be used with backup=latest, but backup is {backup}")
+
+
+def check_abandon(abandon: bool, create: bool) -> None:
+    if abandon and create:
+        raise BadParameters("abandon=true applies only to an existing cluster. Omit create.")
+
+
+def current_primary(kube: Kube, resource: Object | None) -> Target | None:
+    """Return the primary of a cluster if it exists and has one. This neither waits nor changes anything."""
+    if resource is None:
+        return None
+    credentials = root_credentials(kube, resource)
+    topology = read_topology(kube, name_of(resource), credentials=credentials)
+    if topology.primary is None or not topology.primary.address:
+        return None
+    others = tuple(member.address for member in topology.secondaries if member.address)
+    return Target(topology.primary.address, credentials, others=others)
+
+
+def first_choice(target: Target | None, resource: Object, parameters: Parameters) -> str:
+    """Return the backup that an earlier attempt at the same restore chose for `backup=latest`, or else "latest"."""
+    if target is not None:
+        with target.session() as connection:
+            unfinished = read_unfinished(connection, resource)
+    else:
+        created = decode(lookup(resource, "metadata", "annotations", ANNOTATION) or "")
+        unfinished = [UnfinishedRestore(created[CHOSEN], created)] if CHOSEN in created else []
+    return continued_backup(unfinished, parameters, name_of(resource)) or "latest"
 
 
 def resolve(

@@ -36,7 +36,9 @@ _STRICT_SECONDARIES = (
 )
 
 
-def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, accept_missing: bool = False) -> None:
+def prepare_cluster(
+    target: Target, plan: RestorePlan, *, replay: bool = False, accept_missing: bool = False, dry_run: bool = False
+) -> None:
     """Check that the cluster is compatible with the backup's server settings, and apply them to an empty cluster.
 
     An empty cluster gets the backup's value for every setting that the cluster's `mycnf` does not set. A cluster that
@@ -45,6 +47,7 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
     Args:
         replay: Whether the binlog archive will be replayed after the load.
         accept_missing: Continue even if a plugin or privilege is missing.
+        dry_run: Only check the cluster.
 
     Raises:
         Refused: The cluster is incompatible with the backup. No variable was changed.
@@ -60,7 +63,10 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
         reasons = startup_conflicts(plan, own.variables, replay=replay)
         if may_need_lenient_mode(plan, replay=replay) and has_strict_secondary(target):
             reasons.append(_STRICT_SECONDARIES)
-        if is_empty and not target.others and not reasons:
+        installs = is_empty and not target.others and not reasons
+        if installs and dry_run:
+            return
+        if installs:
             extensions.install(connection, source)
         if source.plugins and not accept_missing:
             # Check the requirements of the backup's accounts (plugins and privileges) only for an empty cluster.
@@ -71,6 +77,8 @@ def prepare_cluster(target: Target, plan: RestorePlan, *, replay: bool = False, 
             )
         if reasons:
             raise Refused.because(reasons)
+        if dry_run:
+            return
         differing = differences(source.variables, own.variables, [*INITIAL, *FULL_TEXT, *RESULTS, *LIMITS])
         fixed = {*INITIAL, *FULL_TEXT, *(name for (name,) in query(connection, _FROM_OPTION_FILES))}
     adopted = {name: value for name, value in differing.items() if is_empty and name not in fixed}

@@ -11,8 +11,12 @@ from functools import partial
 
 import click
 
+from steps import options
+from steps.binlogs.plan import RecoveryTarget
 from steps.declare import option, step, target_options
-from steps.dumps.leases import read_lease
+from steps.dumps.manifest import NotADump
+from steps.dumps.metadata import read_plan
+from steps.dumps.restore_request import ANNOTATION, CHOSEN, Parameters, parameters_of
 from steps.errors import BadParameters, Incomplete, Refused, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
@@ -20,18 +24,23 @@ from steps.log import log
 from steps.mysql.connection import Credentials, query, root_credentials
 from steps.mysql.innodbcluster import DEFAULT_REQUEST
 from steps.mysql.replication_wait import wait_until_applied
+from steps.mysql.source_spec import lookup
 from steps.mysql.topology import read_topology
 from steps.polling import poll
+from steps.report.text import counted
 from steps.restore import request
+from steps.restore.abandon import abandon_restores
 from steps.restore.cloning import LoneServer, grow
-from steps.restore.foreign_dumps import log_disabled_events
+from steps.restore.dry_run import describe_restore
+from steps.restore.foreign_dumps import BACKUP, log_disabled_events
 from steps.restore.grants import share_partial_revokes
+from steps.restore.lease import restore_lease
 from steps.restore.like import like, planned_servers
 from steps.restore.live_source import restrictive_settings
 from steps.restore.load import RestoreOutputs, restore_from
 from steps.restore.physical.choice import FINISHED_ANNOTATION, check_same_backup, unfinished_backup
 from steps.restore.physical.step import finish_clone
-from steps.restore.recovery import begun_backup, recover
+from steps.restore.recovery import begun_backup, check_recovery, recover
 from steps.restore.recovery_target import find_plan, parse_target, recovery_options
 from steps.restore.rows import Target
 from steps.restore.stranded_servers import clean_up_servers, release_servers
@@ -77,13 +86,11 @@ PRIMARY_SECONDS = 120.0
     help="Final number of servers. If create is set, a single-server cluster is scaled up after the load, and the new "
     "servers clone the first one.",
 )
-@option(
-    "--keep-events-disabled",
-    type=click.BOOL,
-    default=False,
-    help="Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.",
-)
+@request.keep_events_disabled
 @like
+@option("--chosen", type=BACKUP, default=None, help="The backup that find-backup chose for backup=latest.")
+@request.abandon
+@options.dry_run
 def restore(
     namespace: str,
     cluster: str,
@@ -103,6 +110,9 @@ def restore(
     grow_to: int = 1,
     keep_events_disabled: bool = False,
     like: str | None = None,
+    chosen: str | None = None,
+    abandon: bool = False,
+    dry_run: bool = False,
 ) -> RestoreOutputs:
     """Restore a whole backup, or selected schemas and tables, from S3 into a cluster.
 
@@ -112,6 +122,7 @@ def restore(
     GTID, the binlog archive is replayed after the backup is loaded.
     """
     request.check_options(backup, from_cluster)
+    request.check_abandon(abandon, create)
     if like and not create:
         raise BadParameters(f"like={like} applies only to a new cluster. Set create=true, or omit like.")
     recovery_target = parse_target(
@@ -120,17 +131,33 @@ def restore(
     kube = client.connect(namespace)
     bucket = Bucket.from_environment(connections=parallel + 16)
     workflow = os.environ.get("TIPHYS_WORKFLOW", "")
-    if like and grow_to == DEFAULT_REQUEST.servers:
-        grow_to = planned_servers(kube.cluster(cluster)) or grow_to
-    may_clone = create and grow_to > 1
-    is_alone = LoneServer(kube, cluster, bucket).is_alone if may_clone else never_alone
+    if abandon:
+        target = _existing_primary(kube, cluster) if dry_run else find_primary(kube, cluster)
+        return _summary(backup, [abandon_restores(kube, cluster, target, backup, dry_run=dry_run)])
+    parameters = parameters_of(backup=backup, from_cluster=from_cluster, create=create, schemas=schemas, tables=tables)
+    parameters |= parameters_of(until=until, until_gtid=until_gtid, before_gtid=before_gtid, skip_gtid=skip_gtid)
+    parameters |= parameters_of(invisible_key=invisible_key, accept_missing=accept_missing, replace=replace, like=like)
+    parameters |= parameters_of(keep_events_disabled=keep_events_disabled, servers=create and grow_to)
     resource = kube.find("innodbclusters", cluster)
-    if resource and (cloned := unfinished_backup(resource, workflow)):
-        if not create or schemas or tables or replace or "initDB" in resource["spec"]:
+    cloned = unfinished_backup(resource, workflow)
+    if cloned and resource:
+        if not create or schemas or tables or replace or ("initDB" in resource["spec"] and not dry_run):
             raise Refused.because(
                 [f"{cluster} has an unfinished restore of {cloned}. Finish it with create=true backup={cloned}"]
             )
         check_same_backup(bucket, cluster, cloned, backup, (namespace, from_cluster or cluster))
+    if backup == "latest" and (cloned or chosen):
+        backup = cloned or chosen or backup
+    elif backup == "latest" and resource:
+        primary = request.current_primary(kube, resource) if dry_run else find_primary(kube, cluster)
+        backup = request.first_choice(primary, resource, parameters)
+    if dry_run:
+        return _dry_run(kube, bucket, cluster, backup, parameters, recovery_target)
+    if like and grow_to == DEFAULT_REQUEST.servers:
+        grow_to = planned_servers(kube.cluster(cluster)) or grow_to
+    may_clone = create and grow_to > 1
+    is_alone = LoneServer(kube, cluster, bucket).is_alone if may_clone else never_alone
+    if resource and cloned:
         rest = None
         if recovery_target:
             rest = find_plan(bucket, cloned, cluster, namespace, recovery_target, kube, cluster, [cloned])
@@ -143,7 +170,7 @@ def restore(
             keep_events_disabled=keep_events_disabled,
             later_settings=restrictive_settings(kube, rest) if rest else {},
         )
-        with fail_on_sigterm(), read_lease(bucket, cloned, workflow):
+        with fail_on_sigterm(), restore_lease(bucket, cloned, workflow):
             outputs = on_primary(kube, cluster, work, never_alone)
         clean_up_servers(kube, cluster, find_primary(kube, cluster))
     elif recovery_target:
@@ -158,9 +185,10 @@ def restore(
             parallel=parallel,
             accept_missing=accept_missing,
             later_settings=restrictive_settings(kube, plan),
+            parameters={**parameters, CHOSEN: plan.backup.name},
             keep_events_disabled=keep_events_disabled,
         )
-        with fail_on_sigterm(), read_lease(bucket, plan.backup.name, workflow):
+        with fail_on_sigterm(), restore_lease(bucket, plan.backup.name, workflow):
             outputs = replaced(on_primary(kube, cluster, work, is_alone), left_out=plan.backup.selection)
         clean_up_servers(kube, cluster, find_primary(kube, cluster))
     else:
@@ -176,6 +204,7 @@ def restore(
             replace=replace,
             must_be_empty=create,
             take_gtids=True,
+            parameters={**parameters, CHOSEN: found.name},
             invisible_key=invisible_key,
             parallel=parallel,
             workflow=workflow,
@@ -183,7 +212,7 @@ def restore(
             keep_events_disabled=keep_events_disabled,
         )
         # Protect a Tiphys backup from pruning with a lease. Other tools' dumps are never pruned and need none.
-        with read_lease(bucket, found.name, workflow) if found.ours else nullcontext():
+        with restore_lease(bucket, found.name, workflow) if found.ours else nullcontext():
             outputs = on_primary(kube, cluster, work, is_alone, foreign=not found.ours)
         outputs = replaced(outputs, left_out=found.left_out)
     if create and outputs.members_online < grow_to:
@@ -195,6 +224,8 @@ def restore(
         share_partial_revokes(find_primary(kube, cluster))
     if unfinished_backup(resource, workflow):
         kube.annotate("innodbclusters", cluster, {FINISHED_ANNOTATION: workflow or "manual"})
+    if resource and lookup(resource, "metadata", "annotations", ANNOTATION):
+        kube.annotate("innodbclusters", cluster, {ANNOTATION: None})
     if outputs.verdict == "incomplete" and not accept_missing:
         raise Incomplete(
             f"{cluster} is restored, but these objects are missing or differ from the source: "
@@ -203,6 +234,51 @@ def restore(
             outputs,
         )
     return outputs
+
+
+def _dry_run(
+    kube: Kube, bucket: Bucket, cluster: str, backup: str, parameters: Parameters, until: RecoveryTarget | None
+) -> RestoreOutputs:
+    """Check a restore and describe it. With `create`, find-backup has already checked the new cluster."""
+    create, origin = "create" in parameters, parameters.get("from-cluster", cluster)
+    invisible_key, accept_missing = "invisible-key" in parameters, "accept-missing" in parameters
+    resource = kube.find("innodbclusters", cluster)
+    target = request.current_primary(kube, resource) if create else _existing_primary(kube, cluster)
+    lines, replay = [] if resource else [f"Deploy the cluster {cluster}."], []
+    if until:
+        plan = find_plan(bucket, backup, origin, kube.namespace, until, kube, cluster, [backup] if create else [])
+        if target and not plan.backup.physical:
+            check_recovery(target, plan, invisible_key, accept_missing)
+        backup, target, replay = plan.backup.name, None, [f"Replay {counted(len(plan.gtids), 'transaction')}."]
+    schemas, tables = parameters.get("schemas"), parameters.get("tables")
+    try:
+        found = request.resolve(
+            kube, bucket, cluster=cluster, backup=backup, from_cluster=origin, schemas=schemas, tables=tables
+        )
+    except NotADump:
+        if not create:
+            raise
+        return _summary(backup, [*lines, f"Clone all data of the physical backup {backup}.", *replay])
+    lines += describe_restore(
+        read_plan(found.source, found.schemas, found.tables),
+        target,
+        replace="replace" in parameters,
+        must_be_empty=create,
+        invisible_key=invisible_key,
+        accept_missing=accept_missing,
+    )
+    return replaced(_summary(found.name, [*lines, *replay]), left_out=found.left_out)
+
+
+def _summary(backup: str, lines: list[str]) -> RestoreOutputs:
+    """Return the outputs of a run that restores nothing."""
+    return RestoreOutputs(backup, 0, 0.0, 0.0, "", "", "", "", "", "", members_online=0, plan="\n".join(lines))
+
+
+def _existing_primary(kube: Kube, cluster: str) -> Target:
+    if target := request.current_primary(kube, kube.cluster(cluster)):
+        return target
+    raise Temporary(f"{cluster} has no primary. Run check-cluster.")
 
 
 def find_primary(kube: Kube, cluster: str) -> Target:

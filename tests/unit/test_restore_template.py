@@ -42,25 +42,31 @@ def test_only_cluster_and_backup_are_required() -> None:
 def test_webhook_cannot_replace_data_or_set_server_options() -> None:
     allowed = {parameter.name for parameter in runbook_of(built()).parameters}
     assert {"cluster", "backup", "schemas", "tables", "create", "servers"} <= allowed
-    assert not {"replace", "mycnf", "environment", "drills"} & allowed
+    assert not {"replace", "abandon", "mycnf", "environment", "drills"} & allowed
 
 
-def test_cluster_is_deployed_only_with_create() -> None:
-    steps = next(each for each in built()["spec"]["templates"] if each["name"] == "restore")["steps"]
-    assert [(step["template"], step.get("when")) for group in steps for step in group] == [
-        ("find-backup", "{{workflow.parameters.create}} == true"),
-        (
-            "clone-backup",
-            "{{workflow.parameters.create}} == true && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'",
-        ),
-        ("create-copy", "{{workflow.parameters.create}} == true && '{{workflow.parameters.like}}' != ''"),
-        ("deploy-cluster", "{{workflow.parameters.create}} == true"),
+def steps_of(template: str) -> list[list[dict[str, Any]]]:
+    return list(next(each for each in built()["spec"]["templates"] if each["name"] == template)["steps"])
+
+
+def test_cluster_is_deployed_only_with_create_and_without_dry_run() -> None:
+    assert [(step["template"], step["when"]) for (step,) in steps_of("restore")] == [
+        ("create-and-restore", "{{workflow.parameters.create}} == true"),
+        ("restore-backup", "{{workflow.parameters.create}} != true"),
+    ]
+    goes_on = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
+    assert [(step["template"], step.get("when")) for (step,) in steps_of("create-and-restore")] == [
+        ("find-backup", None),
+        ("clone-backup", goes_on + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"),
+        ("create-copy", goes_on + " && '{{workflow.parameters.like}}' != ''"),
+        ("deploy-cluster", goes_on),
         ("restore-backup", None),
     ]
+    assert "{{steps." not in str(steps_of("restore"))
 
 
 def test_new_cluster_gets_version_and_settings_from_find_backup() -> None:
-    steps = next(each for each in built()["spec"]["templates"] if each["name"] == "restore")["steps"]
+    steps = steps_of("create-and-restore")
     finding, deploying = (
         {given["name"]: given["value"] for given in group[0]["arguments"]["parameters"]}
         for group in (steps[0], steps[3])
@@ -93,7 +99,7 @@ def test_template_has_cluster_mutex_s3_settings_and_global_outputs() -> None:
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
         *("verdict", "missing-objects", "members-online", "left-out"),
         *("transactions", "last-gtid", "last-committed", "next-gtid", "next-committed", "disabled-events"),
-        *("prepared-xa", "old-rows"),
+        *("prepared-xa", "old-rows", "plan"),
     }
     assert not_honoured({"restore.yaml": built()}) == []
 

@@ -1,0 +1,216 @@
+"""Tests of stopped restores: refused backups, the printed commands, `latest`, leases, and dry runs."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from datetime import UTC, datetime
+
+import pytest
+from apiserver_help import object_of
+from backup_server import wait_for_a_free_name
+from binlog_help import sql
+from mysql_group import MEMBER, ROOT
+from replace_help import Killed, at, die
+
+from steps.backup.step import backup
+from steps.deploy_cluster.step import create_or_update
+from steps.dumps import restore_request, restore_unfinished
+from steps.dumps.leases import active_leases
+from steps.errors import BadParameters, Refused
+from steps.kube.client import CLUSTER_LABEL
+from steps.mysql.innodbcluster import DEFAULT_REQUEST
+from steps.restore import step as restore_step
+from steps.restore.find_backup import find_backup
+from steps.restore.physical import choice, seed
+from steps.restore.step import restore
+from steps.s3.bucket import Bucket
+
+LOAD, SWAP, AFTER_SWAP = "^LOAD DATA", "^LOCK TABLES", "^UNLOCK TABLES"
+
+
+@pytest.fixture
+def shop(source, kube, monkeypatch):
+    """A cluster of one server with the table app.t, whose backup is `shop.first`."""
+    name, bucket = source.name, source.bucket
+    login = {"rootUser": "root", "rootPassword": ROOT.password}
+    kube.create("secrets", object_of("Secret", name, stringData=login))
+    spec = {"secretName": name, "instances": 1}
+    kube.create("innodbclusters", object_of("InnoDBCluster", name, "mysql.oracle.com/v2", spec=spec))
+    labels, containers = {CLUSTER_LABEL: name, "component": "mysqld"}, [{"name": "mysql", "image": "localhost/host:1"}]
+    kube.create("pods", object_of("Pod", f"{name}-0", labels=labels, spec={"containers": containers}))
+    kube.patch("pods", f"{name}-0", {"status": {"phase": "Running", "podIP": MEMBER}}, subresource="status")
+    monkeypatch.setattr(Bucket, "from_environment", lambda connections: bucket)
+    monkeypatch.setattr(Bucket, "close", lambda self: None)
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "restore-1")
+    source.commit("CREATE TABLE app.t (id INT PRIMARY KEY)", "INSERT INTO app.t VALUES (1), (2)")
+    source.commit("CREATE EVENT app.e ON SCHEDULE EVERY 1 YEAR STARTS '2037-01-01' DO DELETE FROM app.t")
+    source.first = source.back_up()
+    return source
+
+
+def step(command, shop, *options):
+    arguments = ["--namespace=tiphys", f"--cluster={shop.name}", *(f"--{option}" for option in options)]
+    with command.make_context("step", arguments) as context:
+        return command.function(**context.params)
+
+
+def back_up(shop):
+    wait_for_a_free_name()
+    return step(backup, shop).backup
+
+
+def stop(shop, statement, *options):
+    with pytest.raises(Killed), at(statement, die):
+        step(restore, shop, "backup=latest", "parallel=1", *options)
+
+
+def printed(shop):
+    """Return the parameters of the commands in the refusal of a backup: the one to finish and the one to abandon."""
+    with pytest.raises(Refused, match="is unfinished") as refusal:
+        step(backup, shop)
+    commands = [shlex.split(text) for text in re.findall("`(.*?)`", str(refusal.value))]
+    assert all(words[:5] == ["tiphys", "submit", "restore", "-n", "tiphys"] for words in commands)
+    return [words[6::2] for words in commands]
+
+
+def rows(shop):
+    return sql(shop.primary, "SELECT id FROM app.t")
+
+
+def leased(shop):
+    return list(active_leases(shop.bucket, datetime.now(UTC))[0])
+
+
+def test_printed_command_finishes_the_restore_with_its_parameters(shop):
+    shop.commit("DROP SCHEMA app")
+    stop(shop, LOAD, "schemas=app", "keep-events-disabled=true")
+    assert leased(shop) == [shop.first]
+    with pytest.raises(Refused, match="is unfinished"):
+        step(backup, shop, "method=operator")
+    outputs = step(restore, shop, *printed(shop)[0])
+    assert (outputs.backup, outputs.disabled_events, rows(shop)) == (shop.first, "app.e", [(1,), (2,)])
+    assert not leased(shop) and back_up(shop)
+
+
+@pytest.mark.parametrize(("statement", "replace"), [(LOAD, False), (AFTER_SWAP, True)])
+def test_printed_command_abandons_the_restore(shop, statement, replace):
+    sql(shop.primary, "SET GLOBAL local_infile = OFF")
+    if not replace:
+        shop.commit("DROP SCHEMA app")
+    stop(shop, statement, f"replace={replace}")
+    before, abandon = rows(shop), printed(shop)[1]
+    step(restore, shop, *abandon, "dry-run=true")
+    assert printed(shop)
+    with pytest.raises(Refused, match=shop.first):
+        step(restore, shop, "backup=other", "abandon=true")
+    step(restore, shop, *abandon)
+    assert back_up(shop) and rows(shop) == before
+    assert sql(shop.primary, "SELECT @@local_infile") == [(0,)]
+
+
+def test_restore_of_an_earlier_release_is_refused_and_continued(shop):
+    shop.commit("DROP SCHEMA app")
+    stop(shop, LOAD, "schemas=app")
+    shop.commit("DROP TABLE tiphys.restore_parameters")
+    shop.back_up()
+    finish, _ = printed(shop)
+    assert "Resume" in step(restore, shop, *finish, "dry-run=true").plan
+    assert step(restore, shop, "backup=latest", "schemas=app").backup == shop.first
+    assert rows(shop) == [(1,), (2,)]
+
+
+@pytest.mark.parametrize("statement", [LOAD, SWAP])
+def test_staged_restore_allows_backups_and_keeps_its_first_choice(shop, statement, capsys):
+    shop.commit("DELETE FROM app.t")
+    stop(shop, statement, "replace=true")
+    newer = back_up(shop)
+    assert step(restore, shop, "backup=latest", "replace=true", "tables=app.t", "dry-run=true").backup == newer
+    assert step(restore, shop, "backup=latest", "replace=true").backup == shop.first
+    assert rows(shop) == [(1,), (2,)]
+    assert f"continues the unfinished restore of {shop.first}" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("reason", ["old", "abandoned", "named"])
+def test_latest_is_chosen_anew(shop, reason):
+    stop(shop, LOAD, "replace=true", *([f"backup={shop.first}"] if reason == "named" else []))
+    if reason == "old":
+        shop.commit("UPDATE tiphys.restores SET started = started - INTERVAL 8 DAY")
+    if reason == "abandoned":
+        step(restore, shop, "backup=latest", "abandon=true")
+        assert not sql(shop.primary, r"SHOW DATABASES LIKE 'tiphys\_%'")
+    newer = back_up(shop)
+    assert step(restore, shop, "backup=latest", "replace=true", "dry-run=true").backup == newer
+
+
+@pytest.mark.parametrize("change", ["DROP SCHEMA app", "UPDATE tiphys.restores SET workflow = 'recover-1/ab'"])
+def test_dropped_restore_and_load_of_recover_table_allow_backups(shop, change):
+    shop.commit("DROP SCHEMA app")
+    stop(shop, LOAD)
+    shop.commit(change)
+    assert back_up(shop)
+
+
+def test_recovery_is_unfinished_until_its_replay_ends(shop, monkeypatch):
+    shop.commit("INSERT INTO app.t VALUES (3)")
+    shop.catch_up()
+    shop.commit("DROP SCHEMA app")
+    plan = shop.plan()
+    monkeypatch.setattr(restore_step, "find_plan", lambda *_: plan)
+    # The source serves as the target here, so it has already executed the archived transactions.
+    monkeypatch.setattr("steps.restore.recovery._beyond_backup", lambda *_: plan.gtids - plan.gtids)
+    monkeypatch.setattr("steps.restore.recovery._replay", lambda *_: die())
+    assert "Replay 1 transaction." in step(restore, shop, "backup=latest", "until=latest", "dry-run=true").plan
+    scheduler = sql(shop.primary, "SELECT @@event_scheduler")
+    with pytest.raises(Killed):
+        step(restore, shop, "backup=latest", "until=latest")
+    assert sql(shop.primary, "SELECT phase FROM tiphys.restores") == [("done",)]
+    finish, abandon = printed(shop)
+    assert finish[1:] == [f"backup={shop.first}", "until=latest"]
+    step(restore, shop, *abandon)
+    assert back_up(shop) and sql(shop.primary, "SELECT @@event_scheduler") == scheduler
+
+
+def test_new_cluster_is_not_backed_up_before_its_load_begins(shop, kube, monkeypatch):
+    shop.commit("DROP SCHEMA app")
+    found = step(find_backup, shop, "backup=latest", "servers=1")
+    assert leased(shop) == [shop.first]
+    monkeypatch.setenv(restore_request.VARIABLE, found.request)
+    create_or_update(kube, "new", DEFAULT_REQUEST)
+    kube.annotate("innodbclusters", shop.name, kube.cluster("new")["metadata"]["annotations"])
+    assert printed(shop)[0][1:] == [f"backup={shop.first}", "servers=1", "create=true", "routers=0"]
+    shop.back_up()
+    assert step(find_backup, shop, "backup=latest").found == shop.first
+    step(restore, shop, "backup=latest", "create=true", f"chosen={shop.first}")
+    assert rows(shop) == [(1,), (2,)] and not leased(shop)
+    assert restore_request.ANNOTATION not in kube.cluster(shop.name)["metadata"].get("annotations", {})
+
+
+def test_unfinished_clone_is_refused_until_it_is_abandoned(shop, kube):
+    assert restore_unfinished.FINISHED_ANNOTATION == choice.FINISHED_ANNOTATION
+    kube.annotate("innodbclusters", shop.name, {seed.BACKUP_ANNOTATION: "shop-1"})
+    finish, abandon = printed(shop)
+    assert {"backup=shop-1", "create=true"} <= set(finish)
+    with pytest.raises(BadParameters, match="Omit create"):
+        step(find_backup, shop, *abandon)
+    step(restore, shop, *abandon)
+    assert back_up(shop)
+
+
+def test_dry_run_lists_the_changes_and_makes_none(shop):
+    shop.commit("CREATE VIEW app.v AS SELECT 1", "CREATE TABLE app.log (id INT PRIMARY KEY)")
+    name = shop.back_up(exclude=("app.log",))
+    shop.commit("DROP VIEW app.v", "CREATE TABLE app.newer (id INT PRIMARY KEY)")
+    before = shop.executed(), shop.bucket.keys("")
+    with pytest.raises(Refused, match="already has app"):
+        step(restore, shop, f"backup={name}", "dry-run=true")
+    assert step(restore, shop, f"backup={name}", "replace=true", "dry-run=true").plan.splitlines() == [
+        "Create: view `app`.`v`",
+        "Replace: event `app`.`e`, table `app`.`t`",
+        "Remove, because the backup lacks them (tables are moved aside): table `app`.`newer`",
+        "Keep: table `app`.`log`",
+    ]
+    new = ["cluster=copy", f"backup={name}", "dry-run=true"]
+    assert not step(find_backup, shop, *new).goes_on
+    assert step(restore, shop, *new, "create=true").plan.startswith("Deploy the cluster copy.\nCreate: event")
+    assert (shop.executed(), shop.bucket.keys("")) == before
