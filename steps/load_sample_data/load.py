@@ -99,7 +99,7 @@ def inspect_schema(connection: Any, schema: str) -> SchemaContent:
 
 
 def choose_action(found: SchemaContent, schema: str, wanted: DataSet, replace: bool) -> str:
-    """Return the action for a schema: "nothing", "resume" or "make" (create it anew).
+    """Return the action for a schema: "nothing", "resume" or "make" (recreate the schema).
 
     Raises:
         Refused: The schema has tables that load-sample-data did not create, and `replace` is false. Also raised if it

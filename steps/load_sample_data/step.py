@@ -27,7 +27,7 @@ from steps.mysql.topology import Topology, read_topology
 from steps.parameters import Text
 
 SCHEMA_NAME = Text("a schema's name", "A-Za-z0-9_", 64, first="A-Za-z", form="names")
-SYSTEM_SCHEMAS = ("mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata")
+SYSTEM_SCHEMAS = ("mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata", "tiphys")
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ class LoadSampleDataOutputs:
     "--replace",
     type=click.BOOL,
     default=False,
-    help="Load the schema anew. Tables that load-sample-data did not create are moved to a schema named "
+    help="Recreate the schema. Tables that load-sample-data did not create are moved to a schema named "
     "SCHEMA__before_ID; without this option, the run is refused if there are any. A sample schema with a different "
     "seed or number of rows is always recreated.",
 )
@@ -76,7 +76,7 @@ def load_sample_data(
     the same data, regardless of the number of connections. An interrupted load resumes where it stopped.
     """
     if schema.lower() in SYSTEM_SCHEMAS:
-        raise click.BadParameter(f"{schema} is a MySQL system schema", param_hint="--schema")
+        raise click.BadParameter(f"{schema} is a system schema", param_hint="--schema")
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(cluster))
     topology = read_topology(kube, cluster, credentials=credentials)
@@ -117,7 +117,7 @@ def fill(
     if count != wanted.rows:
         raise StepError(
             f"Schema {schema} has {count} rows instead of the requested {wanted.rows}, so another client has changed "
-            "it. Set replace=true to load the schema anew."
+            "it. Set replace=true to recreate the schema."
         )
     wait_until_applied(topology, credentials, gtids)
     return LoadSampleDataOutputs(

@@ -1,4 +1,4 @@
-"""Protects a restore's backup from pruning between the steps of a run, and after a failed attempt."""
+"""Protects a restore's backup from pruning between the steps of a run."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from steps.dumps.leases import FOLDER, read_lease
-from steps.errors import Refused, StepError
+from steps.errors import StepError
 from steps.s3.bucket import Bucket
 
 
@@ -18,15 +18,8 @@ def reserve_backup(bucket: Bucket, name: str, run: str) -> None:
 
 @contextmanager
 def restore_lease(bucket: Bucket, name: str, run: str) -> Iterator[None]:
-    """Hold a lease during a restore. If the restore fails, leave a lease so that it can be resumed."""
+    """Hold a lease during a restore. If the restore succeeds, also remove the lease of `reserve_backup`."""
     with read_lease(bucket, name, run):
-        try:
-            yield
-        except Refused:
-            raise
-        except BaseException:
-            with suppress(StepError):
-                reserve_backup(bucket, name, run)
-            raise
+        yield
     with suppress(StepError):
         bucket.delete(f"{FOLDER}/{name}/{run}.lingers")

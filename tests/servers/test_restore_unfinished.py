@@ -132,7 +132,7 @@ def test_staged_restore_allows_backups_and_keeps_its_first_choice(shop, statemen
 
 
 @pytest.mark.parametrize("reason", ["old", "abandoned", "named"])
-def test_latest_is_chosen_anew(shop, reason):
+def test_latest_is_resolved_again(shop, reason):
     stop(shop, LOAD, "replace=true", *([f"backup={shop.first}"] if reason == "named" else []))
     if reason == "old":
         shop.commit("UPDATE tiphys.restores SET started = started - INTERVAL 8 DAY")

@@ -44,6 +44,7 @@ ACCOUNTS_BY_MODULE = {
     "schedule_binlogs/runs.py": [SCHEDULES],
     "schedule_binlogs/idle.py": [SCHEDULES, REAP],
     "backup/step.py": [BACKUPS, UPGRADES],
+    "restore/abandon.py": [RUNBOOKS],
     "restore/find_backup.py": [RUNBOOKS],
     "restore/foreign_dumps.py": [RUNBOOKS],
     "backup/release.py": [BACKUPS],
