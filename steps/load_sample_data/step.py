@@ -11,7 +11,15 @@ from steps.declare import option, parameter, step, target_options
 from steps.errors import StepError, Temporary
 from steps.kube import client
 from steps.load_sample_data.data import MIN_ROWS, plan_blocks
-from steps.load_sample_data.load import DataSet, choose_action, count_rows, create_schema, inspect_schema, load
+from steps.load_sample_data.load import (
+    DataSet,
+    choose_action,
+    count_rows,
+    create_schema,
+    inspect_schema,
+    load,
+    move_aside,
+)
 from steps.log import log, progress
 from steps.mysql.cluster_set import require_writable
 from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
@@ -20,7 +28,7 @@ from steps.mysql.topology import Topology, read_topology
 from steps.parameters import Text
 
 SCHEMA_NAME = Text("a schema's name", "A-Za-z0-9_", 64, first="A-Za-z", form="names")
-SYSTEM_SCHEMAS = ("mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata")
+SYSTEM_SCHEMAS = ("mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata", "tiphys")
 
 
 @dataclass(frozen=True)
@@ -33,6 +41,7 @@ class LoadSampleDataOutputs:
         "The action taken: made (the data was loaded), resumed (an interrupted load was completed) or nothing.",
         is_global=True,
     )
+    aside: str = parameter("Schema that holds the tables that were moved aside, if any.", is_global=True, default="")
 
 
 @step("load-sample-data")
@@ -55,9 +64,9 @@ class LoadSampleDataOutputs:
     "--replace",
     type=click.BOOL,
     default=False,
-    help="Drop the schema and all of its data first. Without this option, the run is refused if the schema has "
-    "tables that load-sample-data did not create. A sample schema with a different seed or number of rows is always "
-    "dropped and recreated.",
+    help="Recreate the schema. Tables that load-sample-data did not create are moved to a schema named "
+    "SCHEMA__before_ID; without this option, the run is refused if there are any. A sample schema with a different "
+    "seed or number of rows is always recreated.",
 )
 def load_sample_data(
     namespace: str, cluster: str, rows: int, schema: str, seed: int, parallel: int, replace: bool
@@ -68,7 +77,7 @@ def load_sample_data(
     the same data, regardless of the number of connections. An interrupted load resumes where it stopped.
     """
     if schema.lower() in SYSTEM_SCHEMAS:
-        raise click.BadParameter(f"{schema} is a MySQL system schema", param_hint="--schema")
+        raise click.BadParameter(f"{schema} is a system schema", param_hint="--schema")
     kube = client.connect(namespace)
     credentials = root_credentials(kube, kube.cluster(cluster))
     topology = read_topology(kube, cluster, credentials=credentials)
@@ -84,7 +93,7 @@ def fill(
     """Load a data set into `schema` on the primary of `topology`.
 
     Raises:
-        Refused: The schema has tables that load-sample-data did not create.
+        Refused: The schema has objects that load-sample-data did not create.
         StepError: The final row count differs from the requested one.
     """
     assert topology.primary is not None
@@ -94,7 +103,9 @@ def fill(
         found = inspect_schema(connection, schema)
         action = choose_action(found, schema, wanted, replace)
         log("schema-inspected", schema=schema, exists=found.exists, blocks_there=len(found.done), decision=action)
+        aside = ""
         if action == "make":
+            aside = move_aside(connection, schema, found, replace)
             create_schema(connection, schema, wanted)
         done = found.done if action != "make" else frozenset[int]()
         todo = [block for block in plan_blocks(wanted.rows) if block.number not in done]
@@ -108,7 +119,7 @@ def fill(
     if count != wanted.rows:
         raise StepError(
             f"Schema {schema} has {count} rows instead of the requested {wanted.rows}, so another client has changed "
-            "it. Set replace=true to drop and recreate the schema, which deletes those changes."
+            "it. Set replace=true to recreate the schema."
         )
     wait_until_applied(topology, credentials, gtids)
     return LoadSampleDataOutputs(
@@ -117,4 +128,5 @@ def fill(
         seconds=round(seconds, 3),
         seconds_applied=round(time.monotonic() - started, 3),
         change={"nothing": "nothing", "resume": "resumed", "make": "made"}[action],
+        aside=aside,
     )
