@@ -24,6 +24,7 @@ from steps.dumps.histograms import read_histograms
 from steps.dumps.leases import read_lease
 from steps.dumps.manifest import PHYSICAL, Manifest
 from steps.dumps.name_pattern import split_patterns
+from steps.dumps.restore_unfinished import refuse_unfinished_restore
 from steps.dumps.row_reader import SESSION_SQL
 from steps.dumps.server_schema import Selection, read_enabled_events
 from steps.dumps.source_settings import read_settings
@@ -147,6 +148,7 @@ def backup(
     credentials = root_credentials(kube, resource)
     cluster_spec = SourceSpec.of(with_declared(kube, resource)).to_json()
     topology = read_topology(kube, cluster, credentials=credentials)
+    refuse_unfinished_restore(topology, credentials, resource, server or "")
     comparison = compare_members(topology, credentials)
     if comparison.differences and not allow_diverged:
         raise Refused(

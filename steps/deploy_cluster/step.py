@@ -10,6 +10,7 @@ import click
 from steps.declare import option, parameter, step, target_options
 from steps.deploy_cluster.refusal import rejection_error
 from steps.deploy_cluster.write_check import prove_write
+from steps.dumps.restore_request import mark_new_cluster
 from steps.errors import Refused, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
@@ -213,6 +214,7 @@ def create_or_update(kube: Kube, cluster: str, request: ClusterRequest) -> str:
     if existing is None:
         # Validate before creating anything, so that a refused request does not leave a Secret behind.
         resource = new_cluster(cluster, request)
+        mark_new_cluster(resource)
         # Refuse the request if Tiphys would be unable to verify the new cluster's TLS certificate.
         tls.trust_for(kube, resource)
         fit_quota(kube, resource)

@@ -258,6 +258,7 @@ spec:
             {name="storage", kind="text", alphabet="0-9A-Za-z%.", first="1-9", last="0-9A-Za-z", form="size", longest=16, pattern="at most 16 characters (digits, letters and '.'), for example 5Gi"},
             {name="timeout-seconds", kind="integer", least=10, most=7200},
             {name="clone", kind="enum", allowed={"auto", "always", "never"}},
+            {name="dry-run", kind="boolean", allowed={"true", "false"}},
           }
           local passed
           passed, reason = assert(loadstring(os.getenv("TIPHYS_FILTER")))(event, rules)
@@ -266,7 +267,7 @@ spec:
         script: |
           local keys = event.header["Idempotency-Key"]
           event.run = keys and "restore-" .. tostring(keys[1]) or ""
-          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["from-cluster"]="", ["create"]="boolean", ["schemas"]="names", ["tables"]="names", ["invisible-key"]="boolean", ["accept-missing"]="boolean", ["parallel"]="number", ["keep-events-disabled"]="boolean", ["until"]="", ["until-gtid"]="gtids", ["before-gtid"]="gtids", ["skip-gtid"]="gtids", ["servers"]="number", ["routers"]="number", ["version"]="version", ["storage"]="size", ["timeout-seconds"]="seconds", ["clone"]="choice"})
+          return assert(loadstring(os.getenv("TIPHYS_NORMALIZE")))(event, {["cluster"]="", ["backup"]="", ["from-cluster"]="", ["create"]="boolean", ["schemas"]="names", ["tables"]="names", ["invisible-key"]="boolean", ["accept-missing"]="boolean", ["parallel"]="number", ["keep-events-disabled"]="boolean", ["until"]="", ["until-gtid"]="gtids", ["before-gtid"]="gtids", ["skip-gtid"]="gtids", ["servers"]="number", ["routers"]="number", ["version"]="version", ["storage"]="size", ["timeout-seconds"]="seconds", ["clone"]="choice", ["dry-run"]="boolean"})
     - name: rolling-restart
       eventName: rolling-restart
       eventSourceName: runbooks
@@ -1762,7 +1763,7 @@ spec:
                   labels:
                     tiphys.dev/undelivered: webhook
                 data:
-                  defaults: '{"from-cluster": "", "create": "false", "schemas": "", "tables": "", "invisible-key": "false", "accept-missing": "false", "parallel": "4", "keep-events-disabled": "false", "until": "", "until-gtid": "", "before-gtid": "", "skip-gtid": "", "servers": "3", "routers": "2", "version": "", "storage": "5Gi", "timeout-seconds": "600", "clone": "auto"}'
+                  defaults: '{"from-cluster": "", "create": "false", "schemas": "", "tables": "", "invisible-key": "false", "accept-missing": "false", "parallel": "4", "keep-events-disabled": "false", "until": "", "until-gtid": "", "before-gtid": "", "skip-gtid": "", "servers": "3", "routers": "2", "version": "", "storage": "5Gi", "timeout-seconds": "600", "clone": "auto", "dry-run": "false"}'
                   template: restore
       rateLimit:
         requestsPerUnit: 5
@@ -1875,6 +1876,11 @@ spec:
                 dataKey: body.clone
                 dependencyName: restore
                 value: auto
+            - dest: spec.arguments.parameters.20.value
+              src:
+                dataKey: body.dry-run
+                dependencyName: restore
+                value: "false"
             - dest: metadata.name
               src:
                 dataKey: run
@@ -1910,6 +1916,7 @@ spec:
                     - name: storage
                     - name: timeout-seconds
                     - name: clone
+                    - name: dry-run
                 workflowTemplateRef:
                   name: restore
     - atLeastOnce: true

@@ -10,7 +10,8 @@ metadata:
 
       Nothing is overwritten, so the restore is refused if a table already exists. With `replace`, tables are loaded into
       staging schemas and then swapped in atomically, and the old tables move to schemas named `SCHEMA__before_ID`. All files
-      and row counts are checked. If a restore is interrupted, run it again to continue.
+      and row counts are checked. If a restore is interrupted, run it again to continue. `replace` keeps the
+      objects that the backup's filters left out. `dry-run` lists what would be created, replaced and kept.
 
       With `create`, set `like=backup` to give the new cluster the storage, resources, settings, TLS, placement and service
       account of the cluster that was backed up, even if it no longer exists. `like=CLUSTER` copies them from a live cluster.
@@ -142,6 +143,18 @@ spec:
           - always
           - never
         value: auto
+      - name: abandon
+        description: Give up the unfinished restore of this backup and keep the data as it is, so that the cluster can be backed up again. With backup=latest, every unfinished restore is abandoned.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
+      - name: dry-run
+        description: Show the plan without changing anything. Fails if the real run would be refused.
+        enum:
+          - "true"
+          - "false"
+        value: "false"
   artifactGC:
     strategy: Never
   entrypoint: restore
@@ -224,6 +237,9 @@ spec:
           - "--like={{inputs.parameters.like}}"
           - "--routers={{inputs.parameters.routers}}"
           - "--storage={{inputs.parameters.storage}}"
+          - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
+          - "--abandon={{inputs.parameters.abandon}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -390,6 +406,9 @@ spec:
           - name: like
           - name: routers
           - name: storage
+          - name: keep-events-disabled
+          - name: abandon
+          - name: dry-run
       outputs:
         parameters:
           - name: found
@@ -438,6 +457,16 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/kind
+          - name: goes-on
+            description: Whether the cluster is to be deployed. It is false in a dry run.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/goes-on
+          - name: request
+            description: The encoded parameters of the restore, for the new cluster's annotation.
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/request
       retryStrategy:
         backoff:
           duration: "2s"
@@ -597,6 +626,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_RESTORE
+            value: '{{inputs.parameters.request}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -627,6 +658,8 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: request
+            value: ''
       retryStrategy:
         backoff:
           duration: "2s"
@@ -788,6 +821,8 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_RESTORE
+            value: '{{inputs.parameters.request}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -819,6 +854,8 @@ spec:
           - name: mycnf
           - name: environment
           - name: drills
+          - name: request
+            value: ''
       retryStrategy:
         backoff:
           duration: "2s"
@@ -866,6 +903,8 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_RESTORE
+            value: '{{inputs.parameters.request}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -897,6 +936,8 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: request
+            value: ''
       outputs:
         parameters:
           - name: change
@@ -985,6 +1026,9 @@ spec:
           - "--grow-to={{inputs.parameters.grow-to}}"
           - "--keep-events-disabled={{inputs.parameters.keep-events-disabled}}"
           - "--like={{inputs.parameters.like}}"
+          - "--chosen={{inputs.parameters.chosen}}"
+          - "--abandon={{inputs.parameters.abandon}}"
+          - "--dry-run={{inputs.parameters.dry-run}}"
           - "--namespace={{workflow.namespace}}"
         command:
           - step
@@ -1150,6 +1194,9 @@ spec:
           - name: grow-to
           - name: keep-events-disabled
           - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
       outputs:
         parameters:
           - name: backup
@@ -1272,6 +1319,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/old-rows
+          - name: plan
+            description: What a dry run would do, or what was abandoned.
+            globalName: plan
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/plan
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1281,7 +1334,7 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
-    - name: restore
+    - name: create-and-restore
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1328,8 +1381,13 @@ spec:
                   value: '{{workflow.parameters.routers}}'
                 - name: storage
                   value: '{{workflow.parameters.storage}}'
+                - name: keep-events-disabled
+                  value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: abandon
+                  value: '{{workflow.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
             template: find-backup
-            when: '{{workflow.parameters.create}} == true'
         - - name: clone-backup
             arguments:
               parameters:
@@ -1353,8 +1411,10 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: request
+                  value: '{{steps.find-backup.outputs.parameters.request}}'
             template: clone-backup
-            when: '{{workflow.parameters.create}} == true && ''{{steps.find-backup.outputs.parameters.kind}}'' == ''physical'''
+            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{steps.find-backup.outputs.parameters.kind}}'' == ''physical'''
         - - name: create-copy
             arguments:
               parameters:
@@ -1380,8 +1440,10 @@ spec:
                   value: '{{workflow.parameters.environment}}'
                 - name: drills
                   value: '{{workflow.parameters.drills}}'
+                - name: request
+                  value: '{{steps.find-backup.outputs.parameters.request}}'
             template: create-copy
-            when: '{{workflow.parameters.create}} == true && ''{{workflow.parameters.like}}'' != '''''
+            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{workflow.parameters.like}}'' != '''''
         - - name: deploy-cluster
             arguments:
               parameters:
@@ -1407,7 +1469,64 @@ spec:
                   value: '{{workflow.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
+                - name: request
+                  value: '{{steps.find-backup.outputs.parameters.request}}'
             template: deploy-cluster
+            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true'
+        - - name: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: backup
+                  value: '{{workflow.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{workflow.parameters.from-cluster}}'
+                - name: create
+                  value: '{{workflow.parameters.create}}'
+                - name: schemas
+                  value: '{{workflow.parameters.schemas}}'
+                - name: tables
+                  value: '{{workflow.parameters.tables}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{workflow.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{workflow.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{workflow.parameters.parallel}}'
+                - name: until
+                  value: '{{workflow.parameters.until}}'
+                - name: until-gtid
+                  value: '{{workflow.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{workflow.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{workflow.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{workflow.parameters.servers}}'
+                - name: keep-events-disabled
+                  value: '{{workflow.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{workflow.parameters.like}}'
+                - name: chosen
+                  value: '{{steps.find-backup.outputs.parameters.found}}'
+                - name: abandon
+                  value: '{{workflow.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+            template: restore-backup
+    - name: restore
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: create-and-restore
+            template: create-and-restore
             when: '{{workflow.parameters.create}} == true'
         - - name: restore
             arguments:
@@ -1446,7 +1565,14 @@ spec:
                   value: '{{workflow.parameters.keep-events-disabled}}'
                 - name: like
                   value: '{{workflow.parameters.like}}'
+                - name: chosen
+                  value: ''
+                - name: abandon
+                  value: '{{workflow.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
             template: restore-backup
+            when: '{{workflow.parameters.create}} != true'
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

@@ -14,6 +14,7 @@ from steps.binlogs.recovery_state import RecoveryState, read_recovery
 from steps.declare import option, step, target_options
 from steps.dumps.catalog import parse_time
 from steps.dumps.leases import read_lease
+from steps.dumps.restore_request import mark_new_cluster
 from steps.errors import Refused
 from steps.kube import client
 from steps.kube.client import Object
@@ -101,6 +102,7 @@ def clone_backup(
             tls.trust_for(kube, resource)
             if run:
                 resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
+            mark_new_cluster(resource)
             return resource, root_secret(cluster, new_password())
 
         seed(kube, opened, cluster, build)

@@ -107,6 +107,7 @@ data:
     {"name": "storage", "default": "5Gi", "kind": "text", "text": {"name": "a size", "alphabet": "0-9A-Za-z.", "max_length": 16, "first": "1-9", "last": "0-9A-Za-z", "form": "size", "example": "5Gi"}}
     {"name": "timeout-seconds", "default": "600", "kind": "integer", "minimum": 10, "maximum": 7200}
     {"name": "clone", "default": "auto", "enum": ["auto", "always", "never"], "kind": "enum"}
+    {"name": "dry-run", "default": "false", "enum": ["true", "false"], "kind": "boolean"}
   rolling-restart: |
     {"name": "cluster", "kind": "text", "text": {"name": "a cluster name", "alphabet": "a-z0-9-", "max_length": 28, "first": "a-z", "last": "a-z0-9", "form": "", "example": "orders-db"}}
     {"name": "method", "default": "pod", "enum": ["pod", "server"], "kind": "enum"}

@@ -8,7 +8,8 @@ metadata:
       Fills a cluster with sample data: employees with their departments, titles and salaries, linked by foreign keys. The
       same seed and number of rows always give the same data. If a load is interrupted, run it again to continue.
 
-      A schema that this template did not create is not touched, unless `replace` is set.
+      A schema with objects that this template did not create is refused. With `replace`, such tables are moved to a schema
+      named `SCHEMA__before_ID`. Views, routines, triggers and events cannot be moved, so they are always refused.
     workflows.argoproj.io/description: Fills a cluster with sample data.
     workflows.argoproj.io/title: Load sample data
   labels:
@@ -33,7 +34,7 @@ spec:
         description: Number of connections that write rows.
         value: "3"
       - name: replace
-        description: Drop the schema and all of its data first. Without this option, the run is refused if the schema has tables that load-sample-data did not create. A sample schema with a different seed or number of rows is always dropped and recreated.
+        description: Recreate the schema. Tables that load-sample-data did not create are moved to a schema named SCHEMA__before_ID; without this option, the run is refused if there are any. A sample schema with a different seed or number of rows is always recreated.
         enum:
           - "true"
           - "false"
@@ -181,6 +182,12 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/change
+          - name: aside
+            description: Schema that holds the tables that were moved aside, if any.
+            globalName: aside
+            valueFrom:
+              default: ''
+              path: /tmp/outputs/aside
       retryStrategy:
         backoff:
           duration: "2s"
