@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta
 
-from steps.errors import StepError
+from steps.errors import Refused, StepError
 from steps.log import log
 from steps.s3.bucket import Bucket
 from steps.s3.inventory import list_objects
@@ -54,7 +54,7 @@ def read_lease(
             `EXPIRES_AFTER`, so that a later step or attempt can continue reading. If an earlier step of the run has
             left such a lease, it is renewed in any case.
         beat_seconds: Interval between renewals.
-        resumable: Whether a failure holds the backup for `HELD_FOR`. It has no effect with `lingers`.
+        resumable: Whether a failure holds the backup for `HELD_FOR`. A refusal never does, nor does a lingering lease.
 
     Raises:
         Temporary: S3 is unavailable when the lease is first written. Failed renewals are logged and retried.
@@ -77,8 +77,8 @@ def read_lease(
     thread.start()
     try:
         yield
-    except BaseException:
-        if resumable and not lingers:
+    except BaseException as error:
+        if resumable and not lingers and not isinstance(error, Refused):
             with suppress(StepError):
                 hold_backup(bucket, name, run)
         raise

@@ -14,6 +14,7 @@ import click
 from steps import options
 from steps.binlogs.plan import RecoveryTarget
 from steps.declare import option, step, target_options
+from steps.dumps.leases import read_lease
 from steps.dumps.manifest import NotADump
 from steps.dumps.metadata import read_plan
 from steps.dumps.restore_request import ANNOTATION, CHOSEN, Parameters, parameters_of
@@ -156,6 +157,8 @@ def restore(
         return _dry_run(kube, bucket, cluster, backup, parameters, recovery_target)
     if like and grow_to == DEFAULT_REQUEST.servers:
         grow_to = planned_servers(kube.cluster(cluster)) or grow_to
+    # Only find-backup's lease ends with the restore. verify-backup, which also calls this step, still needs its own.
+    lease = restore_lease if chosen else read_lease
     may_clone = create and grow_to > 1
     is_alone = LoneServer(kube, cluster, bucket).is_alone if may_clone else never_alone
     if resource and cloned:
@@ -171,7 +174,7 @@ def restore(
             keep_events_disabled=keep_events_disabled,
             later_settings=restrictive_settings(kube, rest) if rest else {},
         )
-        with fail_on_sigterm(), restore_lease(bucket, cloned, workflow):
+        with fail_on_sigterm(), lease(bucket, cloned, workflow):
             outputs = on_primary(kube, cluster, work, never_alone)
         clean_up_servers(kube, cluster, find_primary(kube, cluster))
     elif recovery_target:
@@ -189,7 +192,7 @@ def restore(
             parameters={**parameters, CHOSEN: plan.backup.name},
             keep_events_disabled=keep_events_disabled,
         )
-        with fail_on_sigterm(), restore_lease(bucket, plan.backup.name, workflow):
+        with fail_on_sigterm(), lease(bucket, plan.backup.name, workflow):
             outputs = replaced(on_primary(kube, cluster, work, is_alone), left_out=plan.backup.selection)
         clean_up_servers(kube, cluster, find_primary(kube, cluster))
     else:
@@ -213,7 +216,7 @@ def restore(
             keep_events_disabled=keep_events_disabled,
         )
         # Protect a Tiphys backup from pruning with a lease. Other tools' dumps are never pruned and need none.
-        with restore_lease(bucket, found.name, workflow) if found.ours else nullcontext():
+        with lease(bucket, found.name, workflow) if found.ours else nullcontext():
             outputs = on_primary(kube, cluster, work, is_alone, foreign=not found.ours)
         outputs = replaced(outputs, left_out=found.left_out)
     if create and outputs.members_online < grow_to:
