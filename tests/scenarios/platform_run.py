@@ -23,7 +23,9 @@ from waiting import eventually
 
 from steps.kube.client import Kube
 from steps.kube.connection import Connection
+from steps.mysql.innodbcluster import ClusterRequest, new_cluster, new_password, root_secret
 from tiphys.cli import cli
+from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
 from tiphys.local.mysql.packages import find
 from tiphys.local.process.settings import NAMESPACE, PLATFORM_VARIABLE
 
@@ -110,6 +112,16 @@ class Platform:
         done = self.run(template, timeout, **parameters)
         assert done.phase == "Succeeded", f"{done.name} {done.phase}:\n{self.logs(done)}"
         return done
+
+    def deploy_as_9_1(self, name: str, servers: int, routers: int) -> None:
+        """Deploy a cluster as operator 9.1 did, with plain account names and without a ClusterSet."""
+        cluster = new_cluster(name, ClusterRequest(servers, routers))
+        cluster["metadata"]["annotations"] = {ANNOTATION_OPERATOR: "9.1"}
+        if not self.kube.find("secrets", f"{name}-root"):
+            self.kube.create("secrets", root_secret(name, new_password()))
+        self.kube.create("innodbclusters", cluster)
+        self.succeeds("deploy-cluster", cluster=name, servers=servers, routers=routers)
+        assert self.kube.secret(f"{name}-privsecrets")["clusterAdminUsername"] == "mysqladmin"
 
     def run_schedule(self, schedule: str) -> Finished:
         """Run a CronWorkflow's workflow immediately and assert that it succeeds."""

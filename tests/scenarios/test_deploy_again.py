@@ -66,7 +66,8 @@ def write_alone(kube: Kube, ordinal: int, value: int) -> None:
 
 @pytest.fixture(scope="module")
 def deployed(platform: Platform) -> Iterator[None]:
-    platform.succeeds("deploy-cluster", **SMALL)
+    # The first redeployment finds the accounts of operator 9.1 on the volumes, and later ones find those of 9.3.
+    platform.deploy_as_9_1(NAME, SMALL["servers"], SMALL["routers"])
     write(platform, "CREATE SCHEMA kept", "CREATE TABLE kept.t (id INT PRIMARY KEY)", "INSERT INTO kept.t VALUES (1)")
     yield
     # Delete the cluster, because other tests check the number of clusters.

@@ -189,8 +189,12 @@ async def test_cluster_survives_operator_kills_an_outage_scaling_and_deletion(
         kill_server(process_file)
     await kill_operator(platform)
     pods = await until(lambda: healthy_pods(kube, name, 3), "the group after the outage")
+    assert await routed(kube, name, f"SELECT member_role FROM {SCHEMA}.v2_cs_members") == [("PRIMARY",)]
     for pod in pods:
         assert rows(pod["status"]["podIP"], "SELECT id FROM kept.t") == [(7,)]
+        assert ("skip_replica_start", "ON") in rows(
+            pod["status"]["podIP"], "TABLE performance_schema.persisted_variables"
+        )
         restarts = {item["name"]: item["restartCount"] for item in pod["status"]["containerStatuses"]}
         assert restarts["mysql"] >= 1 and restarts["sidecar"] == 0
 

@@ -1,4 +1,4 @@
-"""Tests of a restore with like=backup after the source cluster was deleted."""
+"""Tests of a restore with like=backup after the source cluster, which operator 9.1 created, was deleted."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from platform_run import Platform, wait_for
 
 from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
 from steps.mysql.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster, root_secret
+from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
 
 pytestmark = pytest.mark.soak
 
@@ -29,6 +30,7 @@ def test_copy_of_a_deleted_production_cluster_has_its_spec_and_data(platform: Pl
     kube, name, copy = platform.kube, f"lost-{method}", f"found-{method}"
     request = ClusterRequest(1, 0, mycnf="max_connections=777", storage="7Gi", environment="production")
     source = new_cluster(name, request)
+    source["metadata"]["annotations"] = {ANNOTATION_OPERATOR: "9.1"}
     source["spec"]["serviceAccountName"] = f"{name}-sa"
     variables = [{"name": "API", "value": "hunter2"}]
     source["spec"]["podSpec"]["containers"] = [{"name": "mysql", "resources": RESOURCES, "env": variables}]
@@ -48,6 +50,7 @@ def test_copy_of_a_deleted_production_cluster_has_its_spec_and_data(platform: Pl
     outputs = platform.succeeds("restore", **parameters).outputs
     assert (outputs["members-online"], outputs["not-copied"]) == ("1", "podSpec.containers[mysql].env[API]")
     assert run_sql(platform, copy, "SELECT id, @@max_connections FROM s.t") == [(42, 777)]
+    assert run_sql(platform, copy, "SELECT user FROM mysql.user WHERE user IN ('mysqladmin', 'mysqlrouter')") == []
     created = kube.cluster(copy)
     assert created["metadata"]["labels"] == {ENVIRONMENT_LABEL: "production", DRILLS_LABEL: "forbidden"}
     assert (created["spec"]["serviceAccountName"], created["spec"]["router"]["instances"]) == (f"{name}-sa", 0)

@@ -1,21 +1,23 @@
-"""Tests of the sidecar on a real server with fresh data, with data of an earlier cluster, and in a group."""
+"""Tests of the sidecar and the operator on a real server, with the accounts of operators 9.1 and 9.3."""
 
 from __future__ import annotations
 
 import os
 import subprocess
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pytest
 from platform_help import own_subnet
 from waiting import eventually
 
+from tiphys.local.containers.init_db import finish_clone
 from tiphys.local.containers.initmysql import prepare
 from tiphys.local.containers.mycnf import Identity, compose
 from tiphys.local.containers.rundir import short_link
 from tiphys.local.containers.sidecar import EARLIER_DATA, ServerNotReady, configure
-from tiphys.local.innodbcluster.accounts import Account
-from tiphys.local.innodbcluster.metadata import SCHEMA, schema_statements
+from tiphys.local.innodbcluster.accounts import Account, group_statements
+from tiphys.local.innodbcluster.metadata import SCHEMA, Instance, RouterInstance, schema_statements
 from tiphys.local.innodbcluster.sql import Session, SqlError
 from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.operator import group
@@ -25,9 +27,19 @@ ADDRESS = f"{own_subnet(84)}.9"
 GROUP = "5b0e5d5e-0000-4000-8000-00000000abcd"
 ROOT, ADMIN = Account("root", "first root"), Account("mysqladmin", "first admin")
 RECOVERY = Account("mysql_innodb_cluster_recovery", "first recovery")
+GENERATED = Account("mysqladmin-SjnfUeNLKR", "generated admin")
+REPLICATED = group_statements(Account("mysqlrouter-jYgOdCxzqn", "router"), Account("mysqlbackup", "backup"))
+FIRST = Instance("11111111-0000-4000-8000-000000000000", ADDRESS, "my-shop-0")
+CLUSTERSET = (
+    f"SELECT domain_name, m.cluster_name, member_role, invalidated, c.attributes->>'$.replicationAccountUser'"
+    f" FROM {SCHEMA}.v2_cs_members m JOIN {SCHEMA}.v2_cs_clustersets USING (clusterset_id, view_id)"
+    f" JOIN {SCHEMA}.v2_gr_clusters c USING (clusterset_id, cluster_id)"
+)
+CLUSTERSET_USERS = "SELECT user FROM mysql.user WHERE user LIKE 'mysql_innodb_cs%'"
+PERSISTED = "TABLE performance_schema.persisted_variables"
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def socket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """Run a server as a pod's container would, and yield its socket path."""
     mysql = mysql_packages.ensure()
@@ -117,3 +129,59 @@ def test_server_is_configured_from_an_empty_folder_to_a_group(socket: str, monke
     # The passwords of a server that is in a group are never reset.
     with pytest.raises(ServerNotReady, match="in a group"):
         configure(ADDRESS, socket, ROOT, Account("mysqladmin", "third"), RECOVERY)
+
+    # Operator 9.1 creates no ClusterSet, and its transactions have no tag.
+    group.create_metadata(FIRST, admin, "my-shop", GROUP, REPLICATED)
+    with Session(admin.user, admin.password, address=ADDRESS) as session:
+        assert ask(session).metadata.instances == {FIRST}
+        assert [session.rows(query) for query in (CLUSTERSET, CLUSTERSET_USERS, PERSISTED)] == [[], [], []]
+        assert "mysqlsh" not in executed(session)
+
+
+def executed(session: Session) -> str:
+    return session.rows("SELECT @@gtid_executed")[0][0]
+
+
+def test_cluster_with_generated_account_names_is_the_primary_of_a_clusterset(socket: str) -> None:
+    assert configure_when_ready(ROOT, GENERATED, RECOVERY, socket=socket) == "fresh data"
+    group.bootstrap(ADDRESS, GENERATED, RECOVERY, GROUP)
+    with Session(ROOT.user, ROOT.password, address=ADDRESS, read_seconds=60) as session:
+        eventually(lambda: session.rows("SELECT @@super_read_only") == [(0,)], "a writable primary")
+        # An interrupted attempt left a table with other columns, and the replication account.
+        session.run("SET sql_log_bin=0", f"CREATE SCHEMA {SCHEMA}", "CREATE USER mysql_innodb_cs_3e8")
+        session.run(f"CREATE TABLE {SCHEMA}.clusters (cluster_id CHAR(36) PRIMARY KEY)", "SET GLOBAL server_id=1000")
+        group.create_metadata(FIRST, GENERATED, "my-shop", GROUP, REPLICATED)
+        assert session.rows(CLUSTERSET) == [("my_shop", "my_shop", "PRIMARY", 0, "mysql_innodb_cs_3e8")]
+        assert session.rows(CLUSTERSET_USERS) == [("mysql_innodb_cs_3e8",)]
+        assert ("skip_replica_start", "ON") in session.rows(PERSISTED)
+        created = executed(session)
+        assert created.startswith(f"{GROUP}:mysqlsh:1-")
+        group.create_metadata(FIRST, GENERATED, "my-shop", GROUP, REPLICATED)
+        assert executed(session) == created, "a second call changes nothing"
+
+        # A Router registers without a tag, but MySQL Shell removes it.
+        alone = ask(session).metadata
+        routed = replace(alone, routers=frozenset({RouterInstance(1, "my-shop-router-a", ADDRESS)}))
+        group.update_metadata(ADDRESS, GENERATED, GROUP, alone, routed)
+        group.update_metadata(ADDRESS, GENERATED, GROUP, routed, alone)
+        assert executed(session) == f"{GROUP}:1:mysqlsh:1-{int(created.rpartition('-')[2]) + 1}"
+
+
+def test_generated_account_is_added_to_old_or_cloned_data_and_earlier_accounts_remain(socket: str) -> None:
+    configure_when_ready(ROOT, ADMIN, RECOVERY, socket=socket)
+    other_root = Account("root", "second root")
+    assert configure(ADDRESS, socket, other_root, GENERATED, RECOVERY) == "data without cluster metadata"
+    with Session(GENERATED.user, GENERATED.password, address=ADDRESS, read_seconds=60) as session:
+        assert executed(session) == ""
+        session.run("SET sql_log_bin=0", "SET GLOBAL super_read_only=OFF", *schema_statements())
+
+    # The sidecar leaves a server with metadata alone, unless it has just cloned that server's data.
+    recipient = Account("mysqladmin-0aB1cD2eF3", "recipient's admin")
+    assert configure(ADDRESS, socket, ROOT, recipient, RECOVERY) == EARLIER_DATA
+    with pytest.raises(SqlError, match="Access denied"):
+        Session(recipient.user, recipient.password, address=ADDRESS)
+    finish_clone(ADDRESS, ROOT, recipient, RECOVERY)
+    for account in (recipient, GENERATED, ADMIN, ROOT):
+        with Session(account.user, account.password, address=ADDRESS) as session:
+            assert session.rows("SELECT COUNT(*) > 0 FROM mysql.user") == [(1,)]
+            assert ask(session).metadata is None

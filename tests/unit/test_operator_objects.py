@@ -12,7 +12,7 @@ from tiphys.local.api.secrets import decode_secret
 from tiphys.local.containers.mycnf import Identity, compose
 from tiphys.local.containers.router_start import configuration, state
 from tiphys.local.innodbcluster import names
-from tiphys.local.innodbcluster.accounts import Account, local_statements
+from tiphys.local.innodbcluster.accounts import Account, follows_9_3, local_statements
 from tiphys.local.innodbcluster.spec import InvalidSpec, merged, parse
 from tiphys.local.operator import objects
 from tiphys.local.operator.workloads import router_deployment, stateful_set
@@ -111,6 +111,31 @@ def test_passwords_are_random_and_appear_only_in_secrets() -> None:
     assert not passwords & {value for item in second for value in decode_secret(item).values()}
     text = str([stateful_set(SPEC, 1), router_deployment(SPEC, 1), objects.initconf(SPEC)])
     assert not any(password in text for password in passwords)
+
+
+def user_names(version: str | None) -> list[str]:
+    resource = cluster()
+    resource["metadata"]["annotations"] = {names.ANNOTATION_OPERATOR: version} if version else {}
+    private, router, _ = map(decode_secret, objects.account_secrets(parse(resource)))
+    return [private["clusterAdminUsername"], router["routerUsername"]]
+
+
+@pytest.mark.parametrize("version", [None, "9.3", "9.3.0-2.2.4"])
+def test_new_clusters_have_generated_account_names(version: str | None) -> None:
+    admin, router = user_names(version)
+    assert re.fullmatch("mysqladmin-[A-Za-z0-9]{10}", admin) and re.fullmatch("mysqlrouter-[A-Za-z0-9]{10}", router)
+    assert follows_9_3(Account(admin, "")) and not {admin, router} & set(user_names(version))
+
+
+@pytest.mark.parametrize("version", ["9.1", "9.1.0-2.2.2"])
+def test_annotation_selects_the_account_names_of_operator_9_1(version: str) -> None:
+    assert user_names(version) == ["mysqladmin", "mysqlrouter"]
+    assert not follows_9_3(Account("mysqladmin", ""))
+
+
+def test_unknown_operator_version_is_invalid() -> None:
+    with pytest.raises(InvalidSpec, match=r"operator-version\]: '9.10' must be 9.1 or 9.3"):
+        user_names("9.10")
 
 
 def test_pod_spec_is_merged_into_the_template() -> None:

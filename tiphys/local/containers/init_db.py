@@ -18,7 +18,7 @@ from steps.polling import poll
 from steps.restore.rows import Target
 from steps.restore.step import restore_from
 from tiphys.local.containers.aws_files import bucket
-from tiphys.local.innodbcluster.accounts import Account, create_local, recovery_statements
+from tiphys.local.innodbcluster.accounts import Account, admin_statements, create_local, recovery_statements
 from tiphys.local.innodbcluster.backup_spec import CloneSpec, InitSpec
 from tiphys.local.innodbcluster.metadata import SCHEMA
 from tiphys.local.innodbcluster.sql import Session, SqlError
@@ -107,9 +107,10 @@ def clone(address: str, spec: CloneSpec, password: str, admin: Account) -> bool:
 
 
 def finish_clone(address: str, root: Account, admin: Account, recovery: Account) -> None:
-    """Wait for the cloned server to restart, then reset the operator's accounts and drop the donor's metadata.
+    """Wait for the cloned server to restart, then set up the operator's accounts and drop the donor's metadata.
 
     Like Oracle's sidecar, this function logs in with the new cluster's root password and does not reset that password.
+    If the donor's operator and Router accounts have other names, they remain, with their passwords.
 
     Raises:
         SqlError: The donor has a different root password, or the server did not restart.
@@ -121,7 +122,7 @@ def finish_clone(address: str, root: Account, admin: Account, recovery: Account)
                     continue  # Keep waiting until the server has restarted with the cloned data.
                 create_local(session, recovery_statements(recovery))
                 session.run("SET GLOBAL super_read_only=OFF")
-                session.rows("SET PASSWORD FOR %s@%s = %s", (admin.user, admin.host, admin.password))
+                session.run_each(admin_statements(admin))
                 return session.run(f"DROP SCHEMA IF EXISTS {SCHEMA}", "SET GLOBAL super_read_only=ON")
         except SqlError as error:
             if error.errno == 1045 or attempts.expired:

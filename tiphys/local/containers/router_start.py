@@ -25,6 +25,7 @@ def configuration(
     """Return the contents of mysqlrouter.conf.
 
     The metadata is refreshed twice a second, because clients recover from a failover only after Router has noticed it.
+    Router treats a cluster in a ClusterSet as a standalone cluster, because its metadata row has no bootstrap target.
     Client TLS is passed through, so clients can use any authentication method that the server supports.
     """
     plugin_line = f"plugin_folder={plugins}\n" if plugins else ""

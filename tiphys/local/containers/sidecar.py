@@ -13,7 +13,9 @@ from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import (
     Account,
     account,
+    admin_statements,
     create_local,
+    follows_9_3,
     local_statements,
     recovery_statements,
     root_account,
@@ -46,7 +48,7 @@ def configure(address: str, socket: str, root: Account, admin: Account, recovery
     A server may still have the metadata of an earlier cluster of the same name. It is then not reconfigured, as with
     Oracle's operator (9.1.0-2.2.2, `bootstrap` in sidecar_main.py). Such a server keeps its old passwords, so the
     operator cannot log in. Only the recovery account gets a new password, because MySQL Shell always resets that
-    password.
+    password. On old data without metadata, operator 9.3 creates its own account, but root keeps its old password.
 
     Raises:
         ServerNotReady: The server is not responding yet, or cannot be modified in its current state.
@@ -67,6 +69,9 @@ def configure(address: str, socket: str, root: Account, admin: Account, recovery
                     create_local(session, local_statements(root, admin, recovery, system_user))
                     return "fresh data"
                 if session.rows(_HAS_METADATA) == [(0,)]:
+                    if follows_9_3(admin):
+                        create_local(session, [*recovery_statements(recovery), *admin_statements(admin)])
+                        return "data without cluster metadata"
                     raise ServerNotReady(
                         f"access is denied for {admin.user} because the server still has the passwords of an earlier "
                         "cluster"

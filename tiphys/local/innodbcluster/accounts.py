@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+import secrets
+import string
 from dataclasses import dataclass
 
 from tiphys.local.innodbcluster import names
@@ -23,6 +26,19 @@ class Account:
 def account(secret: dict[str, str], user_key: str, password_key: str) -> Account:
     """Read an account from a Secret's values. Raise KeyError if the Secret is missing one of the keys."""
     return Account(secret[user_key], secret[password_key])
+
+
+def generated_name(user: str) -> str:
+    """Return a user name with a random suffix, as Oracle's operator names its accounts from version 9.3 on."""
+    return f"{user}-{''.join(secrets.choice(string.ascii_letters + string.digits) for _ in range(10))}"
+
+
+def follows_9_3(admin: Account) -> bool:
+    """Return whether the cluster with this operator account was created as operator 9.3 does it, in a ClusterSet.
+
+    The account name is fixed in a Secret at creation, so neither an upgrade nor an edit changes the answer.
+    """
+    return bool(re.fullmatch(rf"{names.ADMIN_USER}-[A-Za-z0-9]{{10}}", admin.user))
 
 
 def root_account(secret: dict[str, str]) -> Account:
@@ -49,6 +65,11 @@ def _superuser(user: str, host: str) -> list[Statement]:
     ]
 
 
+def admin_statements(admin: Account) -> list[Statement]:
+    """Return the statements that create the operator's account, or reset its password if it already exists."""
+    return [*_with_password(admin), *_superuser(admin.user, admin.host)]
+
+
 def local_statements(root: Account, admin: Account, recovery: Account, system_user: str) -> list[Statement]:
     """Return the statements that create the accounts a server needs before it can join a group.
 
@@ -58,7 +79,7 @@ def local_statements(root: Account, admin: Account, recovery: Account, system_us
         system_user: The operating system user that can log in as `localroot` through the socket.
     """
     statements = [*_with_password(root), *_superuser(root.user, root.host)]
-    statements += [*_with_password(admin), *_superuser(admin.user, admin.host)]
+    statements += admin_statements(admin)
     statements += recovery_statements(recovery)
     for user in (names.LOCAL_ROOT, names.HEALTH_USER):
         statements.append(
@@ -89,8 +110,7 @@ def create_local(session: Session, statements: list[Statement]) -> None:
     transactions, and the group would reject the server. Do not use this function on a member of a running group.
     """
     session.run("SET sql_log_bin=0", "SET GLOBAL super_read_only=OFF", "SET GLOBAL read_only=OFF")
-    for statement, values in statements:
-        session.rows(statement, values)
+    session.run_each(statements)
     session.run("SET GLOBAL super_read_only=ON", "SET sql_log_bin=1")
 
 

@@ -1,7 +1,8 @@
 """The metadata schema from which MySQL Router learns a cluster's servers and Routers.
 
 Router 9.x queries a few views of version 2.2.0 of MySQL Shell's metadata schema. This module defines a much smaller
-schema that provides those views. It is written on the primary and replicated to every member.
+schema that provides those views and the ones that describe a ClusterSet. It is written on the primary and replicated to
+every member.
 """
 
 from __future__ import annotations
@@ -51,7 +52,27 @@ _TABLES = (
         attributes JSON,
         cluster_type ENUM('gr', 'ar') NOT NULL DEFAULT 'gr',
         primary_mode ENUM('pm', 'mm') NOT NULL DEFAULT 'pm',
+        router_options JSON,
+        clusterset_id CHAR(36) CHARACTER SET ascii DEFAULT NULL)""",
+    """CREATE TABLE IF NOT EXISTS {s}.clustersets (
+        clusterset_id CHAR(36) CHARACTER SET ascii NOT NULL PRIMARY KEY,
+        domain_name VARCHAR(63) NOT NULL,
+        options JSON,
+        attributes JSON,
         router_options JSON)""",
+    """CREATE TABLE IF NOT EXISTS {s}.clusterset_views (
+        clusterset_id CHAR(36) CHARACTER SET ascii NOT NULL,
+        view_id BIGINT UNSIGNED NOT NULL,
+        topology_type VARCHAR(32),
+        view_change_reason VARCHAR(32),
+        PRIMARY KEY (clusterset_id, view_id))""",
+    """CREATE TABLE IF NOT EXISTS {s}.clusterset_members (
+        clusterset_id CHAR(36) CHARACTER SET ascii NOT NULL,
+        view_id BIGINT UNSIGNED NOT NULL,
+        cluster_id CHAR(36) CHARACTER SET ascii NOT NULL,
+        master_cluster_id CHAR(36) CHARACTER SET ascii DEFAULT NULL,
+        primary_cluster BOOL NOT NULL,
+        PRIMARY KEY (clusterset_id, view_id, cluster_id))""",
     """CREATE TABLE IF NOT EXISTS {s}.instances (
         instance_id INT UNSIGNED AUTO_INCREMENT PRIMARY KEY,
         cluster_id CHAR(36) CHARACTER SET ascii NOT NULL,
@@ -78,7 +99,7 @@ _VIEWS = (
     "schema_version (`major`, `minor`, `patch`) AS SELECT 2, 2, 0",
     """v2_gr_clusters AS SELECT 'gr' AS cluster_type, primary_mode, cluster_id, cluster_name,
         attributes->>'$.group_replication_group_name' AS group_name, attributes, options, router_options,
-        description, NULL AS clusterset_id FROM {s}.clusters""",
+        description, clusterset_id FROM {s}.clusters""",
     """v2_clusters AS SELECT cluster_type, primary_mode, cluster_id, cluster_name, router_options
         FROM {s}.clusters""",
     """v2_instances AS SELECT i.instance_id, i.cluster_id, i.instance_name AS label, i.mysql_server_uuid,
@@ -93,8 +114,12 @@ _VIEWS = (
     """v2_router_options AS SELECT r.router_id, concat(r.address, '::', r.router_name) AS router_label,
         r.clusterset_id, JSON_MERGE_PATCH(COALESCE(c.router_options, '{{}}'), COALESCE(r.options, '{{}}'))
         AS router_options FROM {s}.routers r LEFT JOIN {s}.clusters c ON c.cluster_id = r.cluster_id""",
-    """v2_cs_members (clusterset_id, cluster_id, cluster_name, member_role, invalidated) AS
-        SELECT NULL, NULL, NULL, NULL, NULL FROM {s}.clusters WHERE FALSE""",
+    # A local ClusterSet never changes, so it has only one view_id and no invalidated members.
+    """v2_cs_clustersets AS SELECT view_id, topology_type AS async_topology_type, clusterset_id, domain_name,
+        attributes, options, router_options FROM {s}.clustersets JOIN {s}.clusterset_views USING (clusterset_id)""",
+    """v2_cs_members AS SELECT view_id, clusterset_id, cluster_id, cluster_name,
+        IF(primary_cluster, 'PRIMARY', 'REPLICA') AS member_role, master_cluster_id, 0 AS invalidated
+        FROM {s}.clusterset_members JOIN {s}.clusters USING (clusterset_id, cluster_id)""",
 )
 
 

@@ -36,6 +36,7 @@ class ClusterSpec:
         claim: Overrides for the volume claim template's spec.
         pod: Overrides for the server pods' spec, labels and annotations.
         router_pod: Overrides for the Router pods' spec, labels and annotations.
+        plain_names: Whether to name the accounts as operator 9.1 did. It applies only when their Secrets are created.
     """
 
     name: str
@@ -51,6 +52,7 @@ class ClusterSpec:
     claim: Mapping[str, Any] = field(default_factory=dict)
     pod: Mapping[str, Any] = field(default_factory=dict)
     router_pod: Mapping[str, Any] = field(default_factory=dict)
+    plain_names: bool = False
 
     @property
     def group_name(self) -> str:
@@ -90,7 +92,17 @@ def parse(obj: Mapping[str, Any]) -> ClusterSpec:
         claim=spec.get("datadirVolumeClaimTemplate") or {},
         pod=_overlay(spec, "podSpec", "podLabels", "podAnnotations"),
         router_pod=_overlay(router, "podSpec", "podLabels", "podAnnotations"),
+        plain_names=_operator_version(meta) == "9.1",
     )
+
+
+def _operator_version(meta: Mapping[str, Any]) -> str:
+    """Return the release series of the operator to imitate. A full version such as 9.1.0-2.2.2 is accepted too."""
+    value = str((meta.get("annotations") or {}).get(names.ANNOTATION_OPERATOR) or "9.3")
+    series = ".".join(value.strip().split(".")[:2])
+    if series not in ("9.1", "9.3"):
+        raise InvalidSpec(f"metadata.annotations[{names.ANNOTATION_OPERATOR}]: {value!r} must be 9.1 or 9.3")
+    return series
 
 
 def recorded_version(obj: Mapping[str, Any]) -> str:

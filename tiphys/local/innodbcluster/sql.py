@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from mysql.connector.connection import MySQLConnection
@@ -67,6 +67,11 @@ class Session:
         """Run statements without parameters, in order."""
         for statement in statements:
             self.rows(statement)
+
+    def run_each(self, statements: Iterable[tuple[str, Sequence[Any]]]) -> None:
+        """Run statements in order, each with its parameters."""
+        for statement, values in statements:
+            self.rows(statement, values)
 
     def close(self) -> None:
         """Close the connection, ignoring any errors."""

@@ -6,11 +6,13 @@ import json
 from collections.abc import Sequence
 from contextlib import suppress
 
-from tiphys.local.innodbcluster.accounts import Account, Statement, refuse_earlier_cluster
+from tiphys.local.innodbcluster import clusterset
+from tiphys.local.innodbcluster.accounts import Account, Statement, follows_9_3, refuse_earlier_cluster
 from tiphys.local.innodbcluster.metadata import SCHEMA, ClusterMetadata, Instance, schema_statements
 from tiphys.local.innodbcluster.names import SERVER_PORT
 from tiphys.local.innodbcluster.sql import Session, SqlError
 from tiphys.local.operator.decide import seeds
+from tiphys.local.operator.probe import ask
 
 START_SECONDS = 120
 """Timeout for START GROUP_REPLICATION, which waits for the group. MySQL's own timeout is one minute."""
@@ -39,7 +41,7 @@ class GroupError(Exception):
     """A server is not in the state that an operation requires. The message gives its actual state."""
 
 
-def _prepare(session: Session, recovery: Account, group_seeds: str) -> None:
+def _prepare(session: Session, admin: Account, recovery: Account, group_seeds: str) -> None:
     """Prepare a server for START GROUP_REPLICATION, and reset any variables left over from an earlier attempt."""
     # A killed operator may have left `bootstrap_group` ON. Turn it off, or the next join would start a second group.
     session.run("SET GLOBAL group_replication_bootstrap_group=OFF", NOBODY_FORCED)
@@ -49,6 +51,8 @@ def _prepare(session: Session, recovery: Account, group_seeds: str) -> None:
         (recovery.user, recovery.password),
     )
     session.rows("SET GLOBAL group_replication_group_seeds=%s", (group_seeds,))
+    if follows_9_3(admin):
+        session.run(clusterset.SKIP_REPLICA_START)
 
 
 def _state(session: Session) -> str:
@@ -73,7 +77,7 @@ def bootstrap(address: str, admin: Account, recovery: Account, group_name: str) 
         if configured != group_name:
             raise GroupError(f"{address} is configured for group {configured}, expected {group_name}")
         refuse_earlier_cluster(session, group_name)
-        _prepare(session, recovery, seeds([address]))
+        _prepare(session, admin, recovery, seeds([address]))
         try:
             session.run("SET GLOBAL group_replication_bootstrap_group=ON", "START GROUP_REPLICATION")
         finally:
@@ -102,7 +106,7 @@ def join(address: str, admin: Account, recovery: Account, peers: Sequence[str], 
             if cloning:
                 return  # Do not interrupt the clone. The server restarts automatically when the clone finishes.
             session.run("STOP GROUP_REPLICATION")
-        _prepare(session, recovery, seeds(peers))
+        _prepare(session, admin, recovery, seeds(peers))
         _match_group_mode(session, peers[0], admin)
         session.rows("SET GLOBAL group_replication_clone_threshold=%s", (1 if clone else _NEVER,))
         session.run("START GROUP_REPLICATION")
@@ -160,7 +164,9 @@ def data_bytes(address: str, admin: Account) -> int:
 def create_metadata(
     first: Instance, admin: Account, cluster_name: str, group_name: str, accounts: Sequence[Statement]
 ) -> None:
-    """Create the metadata schema and the replicated accounts. The cluster's own row is written last.
+    """Create the metadata schema, the replicated accounts and, as operator 9.3 does, a ClusterSet.
+
+    The rows are written last and in one transaction. If the cluster's row exists already, nothing is changed.
 
     Args:
         first: The primary, which is the only member registered initially.
@@ -174,19 +180,26 @@ def create_metadata(
         {"group_replication_group_name": group_name, "group_replication_view_change_uuid": "AUTOMATIC", "adopted": 0}
     )
     with Session(admin.user, admin.password, address=first.address, read_seconds=30) as session:
-        session.run(*schema_statements())
-        for statement, values in accounts:
-            session.rows(statement, values)
-        session.rows(f"DELETE FROM {SCHEMA}.instances WHERE cluster_id <> %s", (group_name,))
-        session.rows(f"DELETE FROM {SCHEMA}.routers WHERE cluster_id <> %s", (group_name,))
-        session.rows(f"DELETE FROM {SCHEMA}.clusters WHERE cluster_id <> %s", (group_name,))
+        if (current := ask(session).metadata) and current.cluster == group_name:
+            return
+        clusterset_rows: list[Statement] = []
+        if follows_9_3(admin):
+            session.run(clusterset.TAG_TRANSACTIONS)
+            replication = clusterset.replication_account(session.rows("SELECT @@server_id")[0][0])
+            accounts = [*accounts, *clusterset.account_statements(replication)]
+            clusterset_rows = clusterset.metadata_statements(group_name, cluster_name, replication)
+        # An interrupted attempt may have left tables, possibly with the columns of an earlier release.
+        session.run(f"DROP SCHEMA IF EXISTS {SCHEMA}", *schema_statements())
+        session.run_each(accounts)
+        session.run("START TRANSACTION")
         _register_instance(session, group_name, first)
         session.rows(
             f"INSERT INTO {SCHEMA}.clusters (cluster_id, cluster_name, description, options, attributes,"
-            " router_options) VALUES (%s, %s, 'Tiphys', '{{}}', %s, '{{}}')"
-            " ON DUPLICATE KEY UPDATE attributes = VALUES(attributes)".replace("{{}}", "{}"),
+            " router_options) VALUES (%s, %s, 'Tiphys', '{}', %s, '{}')",
             (group_name, cluster_name, attributes),
         )
+        session.run_each(clusterset_rows)
+        session.run("COMMIT")
 
 
 def _register_instance(session: Session, group_name: str, instance: Instance) -> None:
@@ -208,6 +221,9 @@ def update_metadata(
         SqlError: The server is no longer the primary or is not responding.
     """
     with Session(admin.user, admin.password, address=address) as session:
+        # On a real cluster, a Router adds its own row, without a tag. MySQL Shell makes all other changes.
+        if follows_9_3(admin) and (current.instances != desired.instances or current.routers - desired.routers):
+            session.run(clusterset.TAG_TRANSACTIONS)
         session.run("START TRANSACTION")
         for instance in current.instances - desired.instances:
             session.rows(

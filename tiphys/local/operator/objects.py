@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from tiphys.local.innodbcluster import names
+from tiphys.local.innodbcluster.accounts import generated_name
 from tiphys.local.innodbcluster.spec import ClusterSpec
 
 Object = dict[str, Any]
@@ -83,8 +84,10 @@ def account_secrets(spec: ClusterSpec) -> list[Object]:
 
     They are created only once. An existing Secret is never overwritten.
     """
+    users = names.ADMIN_USER, names.ROUTER_USER
+    admin, router = users if spec.plain_names else map(generated_name, users)
     private = {
-        "clusterAdminUsername": names.ADMIN_USER,
+        "clusterAdminUsername": admin,
         "clusterAdminPassword": new_password(),
         # MySQL Shell creates one recovery account per member and stores its password only in the server.
         # The local operator uses one recovery account for all members, so it can configure a member before it joins.
@@ -93,7 +96,7 @@ def account_secrets(spec: ClusterSpec) -> list[Object]:
     }
     return [
         secret(spec, "privsecrets", private),
-        secret(spec, "router", {"routerUsername": names.ROUTER_USER, "routerPassword": new_password()}),
+        secret(spec, "router", {"routerUsername": router, "routerPassword": new_password()}),
         secret(spec, "backup", {"backupUsername": names.BACKUP_USER, "backupPassword": new_password()}),
     ]
 
