@@ -68,7 +68,7 @@ async def kill_operator(platform: Platform) -> None:
     await until(lambda: [pid for pid in operators(platform) if pid not in old], "a new operator")
 
 
-async def create(kube: Kube, name: str, servers: int, finalizers: Sequence[str]) -> None:
+async def create(kube: Kube, name: str, servers: int, finalizers: Sequence[str], **more: Any) -> None:
     data = {"rootUser": "root", "rootHost": "%", "rootPassword": PASSWORD}
     secret = {key: base64.b64encode(value.encode()).decode() for key, value in data.items()}
     meta = {"name": f"{name}-root", "namespace": NAMESPACE}
@@ -79,6 +79,7 @@ async def create(kube: Kube, name: str, servers: int, finalizers: Sequence[str])
         "instances": servers,
         "router": {"instances": 1},
         "mycnf": "[mysqld]\nmax_connections=123\n",
+        **more,
     }
     metadata = {"name": name, "namespace": NAMESPACE, "finalizers": list(finalizers)}
     obj = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": metadata, "spec": spec}
@@ -233,6 +234,16 @@ async def test_cluster_survives_operator_kills_an_outage_scaling_and_deletion(
     claims = [claim["metadata"]["name"] for claim in await kube.list("persistentvolumeclaims", NAMESPACE)]
     assert {f"datadir-{name}-{ordinal}" for ordinal in range(4)} <= set(claims)
     assert len(operators(platform)) == 1
+
+
+@pytest.mark.soak
+async def test_grace_period_in_the_pod_spec_ends_the_pre_stop_hook(platform: Platform, kube: Kube, name: str) -> None:
+    hook = {"preStop": {"exec": {"command": ["sleep", "3600"]}}}
+    pod_spec = {"terminationGracePeriodSeconds": 2, "containers": [{"name": "mysql", "lifecycle": hook}]}
+    await create(kube, name, 1, [], podSpec=pod_spec)
+    await until(lambda: healthy_pods(kube, name, 1), "a group of one")
+    await kube.delete("innodbclusters", name, NAMESPACE)
+    await until(lambda: gone(kube, "pods", f"{name}-0"), "the pod to be deleted before the default grace period", 100)
 
 
 async def gone(kube: Kube, resource: str, name: str) -> bool:

@@ -14,6 +14,7 @@ from waiting import eventually
 from tiphys.local.containers.init_db import finish_clone
 from tiphys.local.containers.initmysql import prepare
 from tiphys.local.containers.mycnf import Identity, compose
+from tiphys.local.containers.router_start import awaits_registration
 from tiphys.local.containers.rundir import short_link
 from tiphys.local.containers.sidecar import EARLIER_DATA, ServerNotReady, configure
 from tiphys.local.innodbcluster.accounts import Account, group_statements
@@ -28,7 +29,8 @@ GROUP = "5b0e5d5e-0000-4000-8000-00000000abcd"
 ROOT, ADMIN = Account("root", "first root"), Account("mysqladmin", "first admin")
 RECOVERY = Account("mysql_innodb_cluster_recovery", "first recovery")
 GENERATED = Account("mysqladmin-SjnfUeNLKR", "generated admin")
-REPLICATED = group_statements(Account("mysqlrouter-jYgOdCxzqn", "router"), Account("mysqlbackup", "backup"))
+ROUTER = Account("mysqlrouter-jYgOdCxzqn", "router")
+REPLICATED = group_statements(ROUTER, Account("mysqlbackup", "backup"))
 FIRST = Instance("11111111-0000-4000-8000-000000000000", ADDRESS, "my-shop-0")
 CLUSTERSET = (
     f"SELECT domain_name, m.cluster_name, member_role, invalidated, c.attributes->>'$.replicationAccountUser'"
@@ -136,6 +138,7 @@ def test_server_is_configured_from_an_empty_folder_to_a_group(socket: str, monke
         assert ask(session).metadata.instances == {FIRST}
         assert [session.rows(query) for query in (CLUSTERSET, CLUSTERSET_USERS, PERSISTED)] == [[], [], []]
         assert "mysqlsh" not in executed(session)
+    assert not awaits_registration([ADDRESS], ROUTER, 1)
 
 
 def executed(session: Session) -> str:
@@ -162,7 +165,9 @@ def test_cluster_with_generated_account_names_is_the_primary_of_a_clusterset(soc
         # A Router registers without a tag, but MySQL Shell removes it.
         alone = ask(session).metadata
         routed = replace(alone, routers=frozenset({RouterInstance(1, "my-shop-router-a", ADDRESS)}))
+        assert awaits_registration([ADDRESS], ROUTER, 1)
         group.update_metadata(ADDRESS, GENERATED, GROUP, alone, routed)
+        assert not awaits_registration([ADDRESS], ROUTER, 1)
         group.update_metadata(ADDRESS, GENERATED, GROUP, routed, alone)
         assert executed(session) == f"{GROUP}:1:mysqlsh:1-{int(created.rpartition('-')[2]) + 1}"
 

@@ -8,13 +8,15 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from tiphys.local.containers.helper import connect, log_event, options
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.accounts import Account, account
-from tiphys.local.innodbcluster.metadata import router_id
+from tiphys.local.innodbcluster.metadata import SCHEMA, router_id
 from tiphys.local.innodbcluster.spec import parse
+from tiphys.local.innodbcluster.sql import Session, SqlError
 from tiphys.local.mysql.installation import MySQL
 from tiphys.local.mysql.versions import resolve
 
@@ -99,6 +101,24 @@ def write_keyring(mysql: MySQL, folder: Path, router_account: Account) -> None:
             raise SystemExit(f"mysqlrouter_keyring {arguments[0]} failed: {completed.stderr.strip()[:300]}")
 
 
+def awaits_registration(addresses: Sequence[str], router_account: Account, number: int) -> bool:
+    """Return whether the cluster is in a ClusterSet and no responding server has this Router in its metadata yet.
+
+    Router finds no destinations in that state, so its pod must not become Ready. Oracle's image registers first, too.
+    """
+    query = (
+        f"SELECT EXISTS (SELECT 1 FROM {SCHEMA}.v2_cs_members)"
+        f" AND NOT EXISTS (SELECT 1 FROM {SCHEMA}.v2_routers WHERE router_id = %s)"
+    )
+    missing = False
+    for address in addresses:
+        with suppress(SqlError), Session(router_account.user, router_account.password, address=address) as session:
+            if session.rows(query, (number,)) == [(0,)]:
+                return False
+            missing = True
+    return missing
+
+
 def main(argv: Sequence[str] | None = None) -> int:
     """Configure MySQL Router and replace this process with it."""
     arguments = options("router_start", argv, "image")
@@ -109,12 +129,15 @@ def main(argv: Sequence[str] | None = None) -> int:
     while not (addresses := [ip for peer in kube.servers(spec.name) if (ip := peer.get("status", {}).get("podIP"))]):
         log_event("waiting", reason=f"no server pod of cluster {spec.name} has an IP address yet")
         time.sleep(1)
+    number = router_id(pod["metadata"]["uid"])
+    while awaits_registration(addresses, router_account, number):
+        log_event("waiting", reason="the operator has not added this Router to the cluster metadata yet")
+        time.sleep(0.5)
     mysql = resolve(arguments.image).mysql
     config = Path(os.environ["TIPHYS_ROOT"]) / names.ROUTER_CONFIG
     folder = config.parent
     folder.mkdir(exist_ok=True, parents=True, mode=0o700)
     write_keyring(mysql, folder, router_account)
-    number = router_id(pod["metadata"]["uid"])
     text = configuration(
         arguments.pod, number, os.environ["POD_IP"], spec.name, router_account.user, folder, mysql.router_plugin_dir
     )
