@@ -89,7 +89,13 @@ def check_copy(platform, shop, cutoff, passwords):
     required = {number for (table, number), at in shop.acknowledged.items() if table == "orders" and at <= cutoff}
     possible = {number for (table, number), at in shop.sent.items() if table == "orders" and at <= cutoff}
     assert members.online == 2 and not compare_members(members, own).differences
+    private, router = kube.secret(f"{SOURCE}-privsecrets"), kube.secret(f"{SOURCE}-router")
+    source_logins = [
+        replace(own, user=private["clusterAdminUsername"], password=private["clusterAdminPassword"]),
+        replace(own, user=router["routerUsername"], password=router["routerPassword"]),
+    ]
     for member in members.members:
+        assert not any(accepts(member.address, login) for login in source_logins)
         assert not any(accepts(member.address, replace(own, password=password)) for password in passwords)
         with connect(platform, COPY, member.address) as connection:
             assert required <= {number for (number,) in query(connection, f"TABLE {shop.schema}.orders")} <= possible
