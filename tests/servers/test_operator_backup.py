@@ -188,14 +188,15 @@ def test_mysqlbackup_matches_oracles_operator_and_can_be_restored(
     output = status["output"]
     assert output.startswith("nightly-20") and kube.all("pods", f"job-name={output}")
     assert (status["bucket"], status["method"]) == (settings.bucket, "dump-instance/s3")
-    assert status["source"] == "mysqladmin@src-0.src-instances.tiphys.svc.cluster.local:3306"
+    admin = kube.secret("src-privsecrets")["clusterAdminUsername"]
+    assert status["source"] == f"{admin}@src-0.src-instances.tiphys.svc.cluster.local:3306"
     assert {"startTime", "completionTime", "elapsedTime"} <= set(status)
     keys = {key.removeprefix(f"theirs/nightly/{output}/") for key in bucket.keys(f"theirs/nightly/{output}/")}
     assert layout.DONE in keys and MANIFEST not in keys
     # Like a default MySQL Shell dump, the backup includes the cluster metadata and the operator's accounts.
     described = json.loads(bucket.get(f"theirs/nightly/{output}/{layout.INSTANCE}"))
     assert described["schemas"] == ["mysql_innodb_cluster_metadata", "shop", "tiphys"]
-    assert "'mysqladmin'@'%'" in described["users"] and "'mysql.sys'@'localhost'" not in described["users"]
+    assert f"'{admin}'@'%'" in described["users"] and "'mysql.sys'@'localhost'" not in described["users"]
     assert b"nightly" in bucket.get(f"theirs/nightly/{output}/shop.sql"), "the job reads as the administrator"
 
     # Restore by MySQLBackup name and by S3 URL.
