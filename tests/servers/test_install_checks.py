@@ -303,6 +303,28 @@ def test_pods_older_than_an_in_memory_bus_are_a_warning(kube: Kube) -> None:
         kube.delete(item)
 
 
+def test_crashing_bus_is_named_before_its_crashing_clients(kube: Kube) -> None:
+    def pod(name: str, label: str, is_ready: bool) -> Object:
+        spec = {"containers": [{"name": "main", "image": "localhost/x:1"}]}
+        item = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {label: "x"}}, "spec": spec}
+        kube.create(item)
+        status = {"containerStatuses": [{"name": "main", "restartCount": 2, "ready": is_ready}]}
+        kube.call("PATCH", f"{kube.path_of(item)}/status", {"status": status}, content_type=MERGE)
+        return item
+
+    created = [pod("recovered", "eventsource-name", True)]
+    assert list(check_events.pods(kube)) == []
+    created.append(pod("sensor", "sensor-name", False))
+    assert [found.fix for found in check_events.pods(kube)] == [
+        ("for the cause: kubectl -n tiphys logs sensor -c main",)
+    ]
+    created.append(pod("bus-0", "eventbus-name", False))
+    (found,) = check_events.pods(kube)
+    assert found.text.endswith("keep crashing: bus-0") and "fsGroup" in found.fix[-1]
+    for item in created:
+        kube.delete(item)
+
+
 def test_install_waits_until_event_source_pods_are_ready(kube: Kube) -> None:
     source = {"apiVersion": "argoproj.io/v1alpha1", "kind": "EventSource", "metadata": {"name": "bell"}, "spec": {}}
     kube.create(source)
@@ -361,7 +383,7 @@ def test_missing_or_invalid_image_pull_secret_is_a_warning(kube: Kube) -> None:
     [
         ("one", {"replicas": 1}, False),
         ("one-copy", {"replicas": 3, "streamConfig": "replicas: 1\n"}, False),
-        ("three", {"replicas": 3}, True),
+        ("three", {"replicas": 3}, False),
         ("volume", {"replicas": 1, "persistence": {}}, True),
     ],
 )

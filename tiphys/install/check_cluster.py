@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -128,17 +127,15 @@ def event_bus(kube: Kube, *, is_shared: bool = False) -> Iterator[Finding]:
     else:
         yield Finding("event-bus", OK, "ready")
     if kube.cluster.where.platform is None and not _survives_eviction(bus):
-        text = "it keeps its only copy of the streams in the pod, so triggers stop after an eviction or a node drain"
+        text = "it has no volume, so triggers stop after an eviction or a node drain"
         advice = "ask its owner to set" if is_shared else "upgrade Tiphys (docs/install.md), or set"
         yield Finding("event-bus-storage", WARNING, text, (f"{advice} spec.jetstream.persistence on a new EventBus",))
 
 
 def _survives_eviction(bus: Object) -> bool:
+    """Return whether a bus has volumes. Replicas are not enough, because only one of them has a Sensor's state."""
     jetstream = bus["spec"].get("jetstream")
-    if jetstream is None or jetstream.get("persistence") is not None:
-        return True
-    has_one_copy = re.search(r"^replicas:\s*1\s*$", jetstream.get("streamConfig") or "", re.MULTILINE)
-    return jetstream.get("replicas") != 1 and not has_one_copy
+    return jetstream is None or jetstream.get("persistence") is not None
 
 
 def unready(one: Object) -> str:

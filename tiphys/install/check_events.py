@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from steps.kube.pods import name_of
 from tiphys.install.findings import WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound
@@ -23,6 +24,30 @@ def check(kube: Kube) -> Iterator[Finding]:
     if letters:
         text = f"accepted events that did not start a run: {len(letters)}, the latest at {letters[-1].since}"
         yield Finding("undelivered", WARNING, text, (f"to list them: tiphys undelivered -n {kube.namespace}",))
+
+
+def pods(kube: Kube) -> Iterator[Finding]:
+    """Yield a warning if a pod of the bus, or else of its clients, keeps crashing.
+
+    Argo Events reports its objects as ready as soon as it has created their workloads.
+    """
+    for label in ("eventbus-name", "eventsource-name", "sensor-name"):
+        try:
+            crashing = [name_of(pod) for pod in kube.cluster.list("pods", label) if _is_crashing(pod)]
+        except (Forbidden, NotFound):
+            return
+        if crashing:
+            fix = [f"for the cause: kubectl -n {kube.namespace} logs {crashing[0]} -c main"]
+            if label == "eventbus-name":
+                fix.append("if it cannot use its storage directory, choose a storage class that supports fsGroup")
+            text = f"triggers do not work, because these pods keep crashing: {', '.join(crashing)}"
+            yield Finding("event-pods", WARNING, text, tuple(fix))
+            return
+
+
+def _is_crashing(pod: Object) -> bool:
+    statuses = (pod.get("status") or {}).get("containerStatuses") or []
+    return any(status.get("restartCount") and not status.get("ready") for status in statuses)
 
 
 def streams(kube: Kube) -> Iterator[Finding]:

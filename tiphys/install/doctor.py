@@ -66,6 +66,7 @@ def examine(kube: Kube, objects: list[Object], s3: S3 | None, *, rights: bool = 
     if is_shared:
         yield from check_cluster.event_bus(events, is_shared=True)
     if sources:
+        yield from check_events.pods(events)
         yield from check_events.streams(events)
         yield from check_events.check(kube)
         yield from check_alerts.check(kube, objects)
