@@ -19,6 +19,7 @@ from steps.game_day.preflight import game_day_preflight
 from steps.kube.client import Kube
 from steps.kube.declared import read_declarations, with_declared
 from steps.kube.errors import error_for_status
+from steps.mysql.cluster_set import ClusterSet
 from steps.prune_backups.step import prune_backups
 from steps.schedule_binlogs.step import reconcile
 from steps.schedules.start_for_clusters import ScheduleProblem, start_for_clusters
@@ -190,7 +191,9 @@ def test_drill_guards_use_the_declaration_and_fail_closed(team, forbid, monkeypa
     resource = add_cluster(team, "db")
     declare(team, db="labels: {drills: allowed, environment: production}")
     pending = SimpleNamespace(reasons=list)
-    snapshot = SimpleNamespace(cluster=resource, topology=topology(), ready_routers=1, pending=pending)
+    snapshot = SimpleNamespace(
+        cluster=resource, topology=topology(), ready_routers=1, pending=pending, cluster_set=ClusterSet()
+    )
     monkeypatch.setattr(guards, "root_credentials", lambda *_: None)
     monkeypatch.setattr(guards, "read_settled_cluster", lambda *_: snapshot)
     monkeypatch.setattr(guards, "compare_members", lambda *_: guards.MemberComparison())

@@ -93,7 +93,7 @@ def test_archivers_count_against_the_limit_in_the_namespace_label(kube, controll
     label(None)
     kube.delete(cluster)
     assert finding.level == "error" and "archivers use 1 of them" in finding.text
-    assert finding.fix[0].endswith("parallelism-limit=7")
+    assert finding.fix[0].endswith("parallelism-limit=7 --field-manager=tiphys-admin")
 
 
 def test_the_controller_with_the_same_instance_id_is_checked(kube, controller):

@@ -221,7 +221,8 @@ async def test_overwritten_ready_condition_is_restored(kube: Kube) -> None:
 async def test_a_failed_liveness_probe_restarts_the_container(kube: Kube) -> None:
     probe = {"exec": {"command": ["sh", "-c", "exit 1"]}, "periodSeconds": 1, "failureThreshold": 1}
     await kube.create("pods", pod("dead", FOREVER, livenessProbe=probe, restartPolicy="Always"))
-    await wait_pod(kube, "dead", lambda pod: main_status(pod)["restartCount"] == 1 and running(pod))
+    # Do not wait for the state Running, because the probe can end each new container between two reads.
+    await wait_pod(kube, "dead", lambda pod: main_status(pod)["restartCount"] >= 1)
 
 
 async def test_tcp_and_http_probes_use_the_pod_ip(kube: Kube) -> None:

@@ -78,7 +78,7 @@ def assert_same(one, other, *statements):
 def test_settings_changed_after_the_backup_do_not_stop_the_replay(bank, source, copy, monkeypatch, recorded):
     if not recorded:
         for module in (dump, step):
-            monkeypatch.setattr(module, "read_settings", lambda _: SourceSettings())
+            monkeypatch.setattr(module, "read_settings", lambda *_: SourceSettings())
     assert bool(read_plan(backup(bank)).settings.variables) == recorded
     bank.commit("SET GLOBAL log_bin_trust_function_creators = ON, GLOBAL partial_revokes = ON")
     bank.commit("SET innodb_strict_mode = OFF", WIDE, FUNCTION, *CLERK, "REVOKE SELECT ON bank.* FROM clerk")
@@ -166,7 +166,7 @@ def test_plugins_and_components_that_statements_need_are_installed(bank, source,
 def test_different_lower_case_table_names_is_refused_before_any_change(bank, copy, monkeypatch):
     folding = SourceSettings({"lower_case_table_names": "1", "div_precision_increment": "9"})
     for module in (dump, step):
-        monkeypatch.setattr(module, "read_settings", lambda _: folding)
+        monkeypatch.setattr(module, "read_settings", lambda *_: folding)
     files = backup(bank)
     for attempt in (lambda: restore(files, copy), lambda: recover(bank, copy)):
         with pytest.raises(Refused, match=r"lower_case_table_names=1.*create=true"):

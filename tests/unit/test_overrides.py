@@ -100,7 +100,8 @@ def test_a_default_deadline_does_not_end_a_long_step(name, values):
 def test_schedules_and_sensors_start_only_what_strict_allows():
     specs = [item["spec"]["workflowSpec"] for item in manifests("CronWorkflow").values()]
     for sensor in manifests("Sensor").values():
-        specs += [item["template"]["k8s"]["source"]["resource"]["spec"] for item in sensor["spec"]["triggers"]]
+        resources = (item["template"]["k8s"]["source"]["resource"] for item in sensor["spec"]["triggers"])
+        specs += [resource["spec"] for resource in resources if resource["kind"] == "Workflow"]
     assert len(specs) > 6
     for spec in specs:
         assert set(spec) <= ALLOWED_IF_STRICT and spec["workflowTemplateRef"]["name"] in manifests("WorkflowTemplate")
