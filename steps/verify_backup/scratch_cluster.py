@@ -56,11 +56,12 @@ OLD_FINALIZER = "tiphys.dev/scratch"
 REQUESTED = "tiphys.dev/requested-at"
 """Annotation that records when the scratch cluster was requested, as an ISO timestamp with milliseconds."""
 
-GRACE_SECONDS = 2
+GRACE_SECONDS = 5
 """Grace period of a scratch server's pod. It cuts short the 60 s that the operator's preStop hook sleeps.
 
 The data is discarded, so the server needs no clean shutdown. A shorter grace period in the deletion request would not
-help, because the StatefulSet deletes the pods.
+help, because the StatefulSet deletes the pods. The operator connects to the server during this period; if the server is
+already gone, it retries for 16 s.
 """
 
 REMOVE_SECONDS = 240.0
