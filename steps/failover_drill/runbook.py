@@ -1,0 +1,24 @@
+"""The declaration of `failover-drill`."""
+
+from steps.runbook import PREFLIGHT, Declaration, Disruption
+
+RUNBOOK = Declaration(
+    name="failover-drill",
+    disruptions={"drill-measure": Disruption.FAULT, "drill-undo": Disruption.FAULT},
+    faults={
+        "switchover": Disruption.SWITCH,
+        "router-kill": Disruption.NONE,
+        **dict.fromkeys(("delete-pod", "restart-container"), Disruption.RESTART),
+        **dict.fromkeys(("crash", "quorum-loss", "full-outage"), Disruption.KILL),
+        **dict.fromkeys(("freeze", "partition"), Disruption.ISOLATE),
+    },
+    rollback="steps.undo.rollbacks:revert_fault",
+    dry_run=PREFLIGHT,
+    approval=True,
+    # Only a manual run may stop a whole cluster, change the abort limits, or send requests to a URL.
+    webhook=(
+        *("cluster", "fault", "survivor", "dry-run", "hold-seconds", "max-write-downtime-seconds", "max-lost-writes"),
+        *("steady-seconds", "settle-seconds", "timeout-seconds", "write-interval-ms", "writers", "readers"),
+        "keep-ledger",
+    ),
+)

@@ -1,0 +1,12 @@
+"""The declaration of `incident-report`."""
+
+from steps.runbook import NO_LOCK, Declaration
+
+RUNBOOK = Declaration(
+    name="incident-report",
+    # Evidence of a failure is short-lived, so the run waits for nothing.
+    lock=NO_LOCK,
+    limited=False,
+    account="tiphys-incidents",
+    webhook=("cluster", "reason", "since", "wait-seconds"),
+)

@@ -1,0 +1,15 @@
+"""The declaration of `set-config`."""
+
+from steps.runbook import PREFLIGHT, Declaration, Disruption
+
+RUNBOOK = Declaration(
+    name="set-config",
+    changes=("settings",),
+    disruptions={"set-config": Disruption.RESTART},
+    rollback="steps.set_config.undo:undo_from_lock",
+    rollback_seconds=3600,
+    dry_run=PREFLIGHT,
+    account="tiphys-config",
+    # `settings` accepts any server option, so callers may only reapply the stored configuration.
+    webhook=("cluster", "member-timeout-seconds", "dry-run"),
+)

@@ -1,0 +1,14 @@
+"""The declaration of `set-topology`."""
+
+from steps.runbook import PREFLIGHT, REPAIR, Declaration, Disruption, Lock
+
+RUNBOOK = Declaration(
+    name="set-topology",
+    # The mutex is free while the cluster stays in multi-primary mode, so that other runs fail instead of waiting.
+    lock=Lock(work=REPAIR.run),
+    limited=False,
+    changes=("settings",),
+    disruptions={"set-topology": Disruption.SWITCH, "topology-undo": Disruption.SWITCH},
+    dry_run=PREFLIGHT,
+    webhook=("cluster", "mode", "primary", "lifetime", "timeout-seconds", "dry-run"),
+)
