@@ -16,6 +16,7 @@ from eventsources.triggerable import Runbook, triggerable
 from sensors.delivery import dead_letter, delivery
 from sensors.lua import environment, naming, script
 from sensors.probe import with_probe
+from steps.runbook import priority_of
 from workflows.security import events_pod
 
 SERVICE_ACCOUNT = "tiphys-events"
@@ -98,6 +99,7 @@ def _workflow(runbook: Runbook, origin: str) -> dict[str, Any]:
         },
         "spec": {
             "workflowTemplateRef": {"name": runbook.name},
+            **priority_of(runbook.name),
             "arguments": {"parameters": [{"name": parameter.name} for parameter in runbook.parameters]},
         },
     }

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from eventsources.triggerable import MANUAL_ONLY, NARROWED, TARGETS, WITHHELD
+from eventsources.triggerable import INTERNAL_LABEL, NARROWED, TARGETS, withheld
 from steps.log import events
+from steps.runbook import Declaration, declarations
 from tiphys.runs.listing import about
 
 PAGE = "../../docs/runbooks.md"
@@ -19,6 +20,15 @@ _HEAD = """\
 Start a runbook with `tiphys submit NAME -p parameter=value --wait`, from the Argo UI, or through the
 [webhook](webhook.md). Parameters without a default are required. See [safety](safety.md) for dry runs and locks, and
 [reports](reports.md) for verdicts and exit codes.
+"""
+
+_RULES = """\
+## Rules
+
+See [safety](safety.md#locks) for the meaning of the mutexes and slots. `reap` also runs the rollbacks.
+
+| runbook | mutexes | slot | priority | changes | disruptions | rollback | dry run | approval in production | account |
+| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |
 """
 
 _LOG = """\
@@ -35,8 +45,9 @@ fields. `tiphys logs NAME` shows them in readable form. Alert on `"level": "erro
 def runbooks_page(manifests: Iterable[dict[str, Any]]) -> str:
     """Return the runbook reference in Markdown. It lists the templates by name, then the schedules and log events."""
     by_name = sorted(manifests, key=lambda manifest: str(manifest["metadata"]["name"]))
-    parts = [_HEAD]
-    parts += [_template(manifest) for manifest in by_name if manifest["kind"] == "WorkflowTemplate"]
+    templates = [manifest for manifest in by_name if manifest["kind"] == "WorkflowTemplate"]
+    parts = [_HEAD, _RULES + "".join(_rules(each) for each in map(_listed, templates) if each)]
+    parts += [_template(manifest) for manifest in templates]
     schedules = [_schedule(manifest) for manifest in by_name if manifest["kind"] == "CronWorkflow"]
     if schedules:
         rows = "\n".join(schedules)
@@ -50,17 +61,40 @@ def _cell(text: str) -> str:
     return " ".join(text.split()).replace("|", "\\|")
 
 
+def _listed(manifest: dict[str, Any]) -> Declaration | None:
+    """Return the declaration of a template, unless the template is internal."""
+    meta = manifest["metadata"]
+    return None if INTERNAL_LABEL in meta.get("labels", {}) else declarations().get(meta["name"])
+
+
+def _rules(runbook: Declaration) -> str:
+    mutexes = [f"`{name.format(cluster='NAME')}`" for name in (runbook.lock.run, runbook.lock.work) if name]
+    cells = [
+        f"[`{runbook.name}`](#{runbook.name})",
+        ", ".join(mutexes),
+        "yes" * runbook.limited,
+        str(runbook.priority),
+        ", ".join(runbook.changes),
+        ", ".join(dict.fromkeys(each.value for each in runbook.disruptions.values())),
+        "yes" * bool(runbook.rollback),
+        runbook.dry_run,
+        "yes" * runbook.approval,
+        f"`{runbook.account}`",
+    ]
+    return f"| {' | '.join(cell or 'no' for cell in cells)} |\n"
+
+
 def _template(manifest: dict[str, Any]) -> str:
     spec = manifest["spec"]
     lines = [f"## {manifest['metadata']['name']}", "", about(manifest), ""]
-    if manifest["metadata"]["name"] in MANUAL_ONLY:
+    if (runbook := _listed(manifest)) and runbook.webhook is None:
         lines += ["Webhooks, GitHub and alerts cannot start this runbook.", ""]
     if parameters := spec.get("arguments", {}).get("parameters", []):
         lines += ["| parameter | default | meaning |", "| --- | --- | --- |"]
-        withheld = WITHHELD.get(manifest["metadata"]["name"], frozenset())
+        closed = withheld(manifest)
         narrowed = NARROWED.get(manifest["metadata"]["name"], {})
         for p in parameters:
-            webhook_note = " Cannot be set through a webhook." if p["name"] in withheld else ""
+            webhook_note = " Cannot be set through a webhook." if p["name"] in closed else ""
             if p["name"] in TARGETS and "value" in p:
                 webhook_note = " Required in webhook calls."
             if p["name"] in narrowed:

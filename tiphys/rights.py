@@ -7,7 +7,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from steps.s3.settings import VARIABLES
+
 Object = dict[str, Any]
+
+_S3_VARIABLES = {each.name for each in VARIABLES}
 
 PAGE = "../../docs/rights.md"
 """Path of the generated RBAC reference, relative to manifests/base."""
@@ -109,11 +113,21 @@ def rights_page(objects: Iterable[Object], overlays: Mapping[str, int]) -> str:
     kinds = Counter(manifest["kind"] for manifest in manifests)
     rows = [_row(account, rights_of(account, manifests)) for account in accounts]
     kind_rows = [f"| {kind} | {count} |" for kind, count in sorted(kinds.items(), key=lambda each: (-each[1], each[0]))]
+    templates = [manifest["spec"] for manifest in manifests if manifest["kind"] == "WorkflowTemplate"]
+    with_s3 = {
+        step.get("serviceAccountName") or spec["serviceAccountName"]
+        for spec in templates
+        for step in spec["templates"]
+        if step.get("outputs", {}).get("artifacts")
+        or any(each["name"] in _S3_VARIABLES for each in step.get("container", {}).get("env", []))
+    }
     parts = [
         _HEAD,
         "| ServiceAccount | namespace permissions | cluster-wide permissions | roles |",
         "| --- | --- | --- | --- |",
         *rows,
+        "",
+        f"These ServiceAccounts use S3: {', '.join(f'`{account}`' for account in sorted(with_s3))}.",
         "",
         "`tiphys install` applies these objects, plus one ConfigMap and one Secret that it generates:",
         "",

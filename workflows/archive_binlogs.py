@@ -25,9 +25,6 @@ def build() -> WorkflowTemplate:
         summary="Copies every transaction to S3 within seconds.",
         description=DESCRIPTION,
         parameters=workflow_parameters([archive_binlogs]),
-        mutex="binlogs-{{workflow.parameters.cluster}}",
-        limited=False,
-        service_account="tiphys-binlogs",
     ) as template:
         template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
         container(archive_binlogs, s3=True, backup_key=True, size=ARCHIVING, evictable=True)

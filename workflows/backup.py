@@ -30,7 +30,6 @@ def build() -> WorkflowTemplate:
         summary="Backs up a cluster to S3.",
         description=DESCRIPTION,
         parameters=workflow_parameters([backup]),
-        service_account="tiphys-backups",
         on_exit="afterwards",
     ) as template:
         container(backup, s3=True, backup_key=True, size=MOVING)

@@ -35,7 +35,6 @@ def build() -> WorkflowTemplate:
         check_all_clusters,
         title="Check all clusters once",
         summary="Checks every cluster and fails on critical findings.",
-        service_account="tiphys-runbooks",
     ) as template:
         container(check_all_clusters, timeout="10m", s3=True, s3_needed=False)
         values = {key: f"{{{{item.{key}}}}}" for key in KEYS}

@@ -28,8 +28,6 @@ def build() -> WorkflowTemplate:
         summary="Checks a cluster's health and reports problems.",
         description=DESCRIPTION,
         parameters=workflow_parameters([check_cluster]),
-        # Use no mutex, because the check is read-only and can run during a drill or a backup.
-        mutex=None,
     ) as template:
         container(check_cluster, timeout="5m", s3=True, s3_needed=False)
     return template

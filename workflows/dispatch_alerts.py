@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.alerts.dispatch_alerts import NAME, dispatch_alerts
+from steps.alerts.dispatch_alerts import dispatch_alerts
 from workflows.dispatching import dispatcher
 
 
 def build() -> WorkflowTemplate:
     summary = "Starts a report or a mapped runbook for firing alerts."
-    return dispatcher(dispatch_alerts, title="Dispatch alerts", summary=summary, mutex=NAME)
+    return dispatcher(dispatch_alerts, title="Dispatch alerts", summary=summary)

@@ -10,4 +10,4 @@ from workflows.dispatching import dispatcher
 
 def build() -> WorkflowTemplate:
     summary = "Starts a report if a server failed unexpectedly."
-    return dispatcher(dispatch_failure, title="Dispatch a failure", summary=summary, mutex=None)
+    return dispatcher(dispatch_failure, title="Dispatch a failure", summary=summary)

@@ -6,19 +6,21 @@ from hera.workflows import WorkflowTemplate
 from hera.workflows.models import TTLStrategy
 
 from steps.declare import StepCommand
+from steps.runbook import declarations
 from workflows.pack import container, runbook, workflow_parameters
 from workflows.sizes import READING
 
 
-def dispatcher(command: StepCommand, *, title: str, summary: str, mutex: str | None) -> WorkflowTemplate:
+def dispatcher(command: StepCommand, *, title: str, summary: str, mutex: str | None = None) -> WorkflowTemplate:
     """Return a template with one step. Webhook callers cannot start it, and it does not wait for other runbooks."""
+    declared = declarations().get(str(command.name))
     with runbook(
         str(command.name),
         title=title,
         summary=summary,
         description=f"{summary} The Sensor `alerts` starts it.",
         parameters=workflow_parameters([command]),
-        mutex=mutex,
+        mutex=mutex or (declared.lock.run if declared else None),
         limited=False,
         service_account="tiphys-alerts",
     ) as template:

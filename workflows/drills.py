@@ -94,7 +94,10 @@ def drill_template(
         with Steps(name="drill", inputs=[Parameter(name=each) for each in found] or None) as drill:
             call(measure, measure_container, values={each: f"{{{{inputs.parameters.{each}}}}}" for each in found})
             measured = f"{{{{steps.{measure.name}.outputs.artifacts.{artifact_name(MEASUREMENT)}}}}}"
-            call(drill_report, report, artifacts={MEASUREMENT: measured})
+            with drill.parallel():
+                call(drill_report, report, artifacts={MEASUREMENT: measured})
+                # Release the cluster lock before the mutex, or else a queued repair would start and be refused.
+                call(drill_undo, undo, name="release-lock").continue_on = ContinueOn(failed=True, error=True)
         with Steps(name="afterwards"):
             # Continue if the undo step fails, as it does in a stopped run that has inherited a `retryStrategy`.
             # Run the undo step before the report step, so that the measuring pod has time to save its results.

@@ -40,9 +40,6 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=[each for each in workflow_parameters(commands) if each.name != APPROVED],
         on_exit="afterwards",
-        mutex="game-day-{{workflow.parameters.cluster}}",
-        limited=False,
-        service_account="tiphys-game-days",
     ) as template:
         preflight = container(game_day_preflight, timeout="5m")
         run = container(game_day_run, s3=True)

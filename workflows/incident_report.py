@@ -29,10 +29,6 @@ def build() -> WorkflowTemplate:
         summary="Collects evidence of a failure and names its cause.",
         description=DESCRIPTION,
         parameters=workflow_parameters([incident_report]),
-        # Evidence of a failure is short-lived, so do not wait for the cluster's mutex or a concurrency slot.
-        mutex=None,
-        limited=False,
-        service_account="tiphys-incidents",
     ) as template:
         told_folder(container(incident_report, timeout="10m", size=READING))
     return template

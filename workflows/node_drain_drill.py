@@ -35,7 +35,6 @@ def build() -> WorkflowTemplate:
         affinity=_avoid_node("{{inputs.parameters.node}}"),
         # Pass the optional S3 settings, so that the preflight can report the age of the newest backup.
         preflight_options={"s3": True, "s3_needed": False},
-        service_account="tiphys-drains",
     )
 
 

@@ -6,7 +6,7 @@ from hera.workflows import WorkflowTemplate
 
 from steps.notify.run import TEST_TEMPLATE
 from steps.notify.step import notify_test
-from workflows.notify import ACCOUNT, DEADLINE_SECONDS
+from workflows.notify import DEADLINE_SECONDS
 from workflows.pack import container, runbook
 
 
@@ -21,9 +21,6 @@ def build() -> WorkflowTemplate:
         summary="Sends a test message to every destination.",
         description="Sends a test message to every destination in the Secret `tiphys-notify`.",
         parameters=[],
-        mutex=None,
-        limited=False,
-        service_account=ACCOUNT,
     ) as template:
         template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
         container(notify_test, retry_when=None, timeout=f"{DEADLINE_SECONDS}s")

@@ -16,12 +16,9 @@ from hera.workflows.models import (
     EnvVar,
     EnvVarSource,
     IntOrString,
-    Mutex,
     ResourceRequirements,
     RetryStrategy,
     SecretKeySelector,
-    SemaphoreRef,
-    Synchronization,
     ValueFrom,
     WorkflowMetadata,
     WorkflowSpec,
@@ -34,10 +31,13 @@ from steps.dumps import encryption
 from steps.mysql import tls
 from steps.parameters import Parameter as StepParameter
 from steps.restore.physical import access
+from steps.runbook import Declaration, Lock, declarations
 from steps.s3 import settings as s3_settings
 from workflows import metrics, sizes
+from workflows.locks import add_locks
 from workflows.notify import add_notifications
 from workflows.overrides import IndependentTemplate
+from workflows.rollback import add_rollback
 from workflows.security import CONFINED, CONTAINER, SCRATCH
 
 IMAGE = f"ghcr.io/tiphys/step:{version('tiphys')}"
@@ -76,6 +76,8 @@ PROTECTED = {_SAFE_TO_EVICT: "false", "karpenter.sh/do-not-disrupt": "true"}
 """Annotations that keep autoscalers from evicting a step's pod."""
 # The cluster autoscaler does not evict a pod with an emptyDir volume unless it is annotated as `safe-to-evict`.
 _EVICTABLE = {_SAFE_TO_EVICT: "true"}
+
+_CLUSTER_MUTEX, _ACCOUNT = "cluster-{{workflow.parameters.cluster}}", Declaration.account
 
 _VARIABLES = {"namespace": "namespace", "workflow": "name"}
 
@@ -269,9 +271,16 @@ def titled(title: str, parameters: Iterable[str]) -> WorkflowMetadata | None:
 
 
 class _NotifyingTemplate(IndependentTemplate):
-    """A template whose runs send a notification when they fail or wait for approval."""
+    """A template with the declared locks and rollback, whose runs notify when they fail or wait for approval."""
+
+    declaration: Declaration | None = None
 
     def extend(self, spec: WorkflowSpec) -> None:
+        assert self.declaration
+        # The templates of built-in runbooks call their rollbacks themselves.
+        if self.declaration.rollback and not self.declaration.rollback.startswith("steps."):
+            add_rollback(self.declaration, spec, container)
+        add_locks(self.declaration, spec)
         add_notifications(str(self.name), spec, container)
 
 
@@ -284,10 +293,11 @@ def runbook(
     parameters: list[ParameterModel],
     entrypoint: str | None = None,
     on_exit: str | None = None,
-    mutex: str | None = "cluster-{{workflow.parameters.cluster}}",
+    mutex: str | None = _CLUSTER_MUTEX,
     limited: bool = True,
-    service_account: str = "tiphys-runbooks",
+    service_account: str = _ACCOUNT,
     deadline_seconds: int | None = None,
+    declaration: Declaration | None = None,
 ) -> WorkflowTemplate:
     """Return a WorkflowTemplate. Add its templates in a `with` block.
 
@@ -306,23 +316,28 @@ def runbook(
             because waiting runs could otherwise occupy every slot.
         service_account: Service account of the step pods.
         deadline_seconds: Time limit for the run, or None for no limit.
+        declaration: The runbook's rules. The default is the built-in declaration with this name, or else the defaults
+            of `Declaration`. `mutex`, `limited` and `service_account` override it if they are given.
     """
-    limit = SemaphoreRef(config_map_key_ref=ConfigMapKeySelector(name="tiphys-settings", key="max-concurrent-runs"))
-    return _NotifyingTemplate(
+    rules = declaration or declarations().get(name) or Declaration(name=name)
+    rules = dataclasses.replace(
+        rules,
+        lock=rules.lock if mutex == _CLUSTER_MUTEX else Lock(mutex),
+        limited=rules.limited and limited,
+        account=rules.account if service_account == _ACCOUNT else service_account,
+    )
+    template = _NotifyingTemplate(
         name=name,
         entrypoint=entrypoint or name,
         on_exit=on_exit,
         arguments=parameters,
-        service_account_name=service_account,
+        service_account_name=rules.account,
         active_deadline_seconds=deadline_seconds,
         metrics=metrics.of(name) if any(each.name == "cluster" for each in parameters) else None,
         annotations={TITLE: title, LINE: summary, ABOUT: description},
         labels=dict(PART_OF),
         workflow_metadata=titled(title, [each.name for each in parameters]),
-        synchronization=Synchronization(
-            mutexes=[Mutex(name=mutex)] if mutex else None, semaphores=[limit] if limited else None
-        )
-        if mutex or limited
-        else None,
         **CONFINED,
     )
+    template.declaration = rules
+    return template

@@ -28,8 +28,6 @@ def build() -> WorkflowTemplate:
         summary="Deletes the backups that no retention rule keeps.",
         description=DESCRIPTION,
         parameters=workflow_parameters([prune_backups]),
-        mutex="prune-backups-{{workflow.parameters.cluster}}",
-        service_account="tiphys-backups",
     ) as template:
         container(prune_backups, s3=True)
     return template

@@ -5,19 +5,21 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 
 from steps.reap.step import reap
+from steps.runbook import declarations
 from workflows.pack import container
 from workflows.scheduled import schedule_template
 from workflows.sizes import READING
 
 
 def build() -> WorkflowTemplate:
+    # Allow for the other cleanups, and for the slowest rollback.
+    seconds = 300 + max(each.rollback_seconds for each in declarations().values())
     with schedule_template(
         "reap-once",
         reap,
         title="Reap once",
         summary="Cleans up after interrupted runs.",
-        service_account="tiphys-reap",
     ) as template:
         # `reap` needs the dump in S3 to finish the table swap of a terminated `recover-table` run.
-        container(reap, timeout="5m", s3=True, s3_needed=False, backup_key=True, size=READING, evictable=True)
+        container(reap, timeout=f"{seconds}s", s3=True, s3_needed=False, backup_key=True, size=READING, evictable=True)
     return template

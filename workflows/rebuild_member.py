@@ -39,7 +39,6 @@ def build() -> WorkflowTemplate:
         parameters=[each for each in parameters if each.name not in PLANNED],
         entrypoint="rebuild",
         on_exit="afterwards",
-        service_account="tiphys-rebuilds",
     ) as template:
         preflight = container(rebuild_preflight, timeout="10m", size=READING)
         rebuild = container(rebuild_member, size=READING)

@@ -34,10 +34,6 @@ def build() -> WorkflowTemplate:
         parameters=workflow_parameters([recover_preflight]),
         entrypoint="recover",
         on_exit="afterwards",
-        # Do not take the cluster's mutex, so that a recovery does not queue behind a backup.
-        # Only the final table swap needs exclusive access, so the recovery step locks the cluster just for the swap.
-        mutex="recover-{{workflow.parameters.cluster}}",
-        service_account="tiphys-verifications",
     ) as template:
         preflight = container(recover_preflight, s3=True, backup_key=True, size=READING)
         recover = container(recover_table, s3=True, backup_key=True, size=MOVING)

@@ -17,7 +17,6 @@ def build() -> WorkflowTemplate:
         schedule_binlogs,
         title="Schedule binlog archives once",
         summary="Starts missing archivers and replaces outdated ones.",
-        service_account="tiphys-schedules",
     ) as template:
         template.metrics = metrics.of_schedule("schedule-binlogs")
         container(schedule_binlogs, retry_when=None, s3=True, s3_needed=False, size=READING, evictable=True)

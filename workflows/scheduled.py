@@ -10,13 +10,14 @@ from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate
 from hera.workflows.models import WorkflowTemplateRef
 
 from steps.declare import StepCommand
+from steps.runbook import Declaration
 from steps.schedules.start_for_clusters import start_for_clusters
 from workflows import metrics
 from workflows.pack import runbook, workflow_parameters
 
 
 def schedule_template(
-    name: str, command: StepCommand, *, title: str, summary: str, service_account: str
+    name: str, command: StepCommand, *, title: str, summary: str, service_account: str = Declaration.account
 ) -> WorkflowTemplate:
     """Return the template for a CronWorkflow. Add the container for `command` in a `with` block.
 

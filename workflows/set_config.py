@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
+from steps.set_config.runbook import RUNBOOK
 from steps.set_config.step import set_config
 from steps.undo.step import drill_undo
 from workflows.pack import call, container, runbook, workflow_parameters
@@ -34,10 +35,9 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([set_config]),
         on_exit="afterwards",
-        service_account="tiphys-config",
     ) as template:
         container(set_config)
-        undo = container(drill_undo, timeout="30m")
+        undo = container(drill_undo, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
         with Steps(name="afterwards"):
             call(drill_undo, undo, values={"keep-ledger": "true"})
     return template

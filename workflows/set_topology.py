@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from hera.workflows import Container, Parameter, Step, Steps, Suspend, WorkflowTemplate
-from hera.workflows.models import Mutex, Synchronization
+from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 
+from steps.set_topology.runbook import RUNBOOK
 from steps.set_topology.step import set_topology
 from steps.set_topology.undo import topology_undo
+from workflows.locks import mutex
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MEASURING
 
@@ -22,7 +23,7 @@ switch-primary and drills are refused. Set a `lifetime`, after which the cluster
 stopped. `dry-run` shows the findings.
 """
 
-MUTEX = "cluster-{{workflow.parameters.cluster}}"
+MUTEX = str(RUNBOOK.lock.work).format(cluster="{{workflow.parameters.cluster}}")
 
 
 def build() -> WorkflowTemplate:
@@ -31,19 +32,20 @@ def build() -> WorkflowTemplate:
     The mutex is free while the cluster stays in multi-primary mode. A runbook that does not support that mode
     therefore fails immediately instead of waiting for the mutex.
     """
+    parameters = workflow_parameters([set_topology])
     with runbook(
         "set-topology",
         title="Set topology",
         summary="Switches between single-primary and multi-primary mode.",
         description=DESCRIPTION,
-        parameters=workflow_parameters([set_topology]),
+        parameters=parameters,
         entrypoint="topology",
         on_exit="afterwards",
-        mutex=None,
-        limited=False,
     ) as template:
-        switch = _with_mutex(container(set_topology, size=MEASURING))
-        undo = _with_mutex(container(topology_undo, timeout="10m"))
+        switch = container(set_topology, size=MEASURING)
+        undo = container(topology_undo, timeout="10m")
+        # Unlike other exit handlers, this one takes the mutex, because it switches the mode back.
+        undo.synchronization = mutex(RUNBOOK, parameters, MUTEX)
         wait = Suspend(name="lifetime", duration="{{inputs.parameters.lifetime}}", inputs=[Parameter(name="lifetime")])
         with Steps(name="afterwards"):
             call(topology_undo, undo)
@@ -56,8 +58,3 @@ def build() -> WorkflowTemplate:
                 when="{{steps.set-topology.outputs.parameters.goes-back}} == true",
             )
     return template
-
-
-def _with_mutex(step: Container) -> Container:
-    step.synchronization = Synchronization(mutexes=[Mutex(name=MUTEX)])
-    return step

@@ -15,7 +15,6 @@ def build() -> WorkflowTemplate:
         start_for_clusters,
         title="Start for clusters",
         summary="Starts a run for every cluster that has opted in.",
-        service_account="tiphys-schedules",
     ) as template:
         container(start_for_clusters, timeout="10m", s3=True)
     return template

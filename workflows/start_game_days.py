@@ -34,9 +34,6 @@ def build() -> WorkflowTemplate:
         summary="Starts a game day for every cluster that has opted in.",
         description=DESCRIPTION,
         parameters=[SKIP],
-        mutex="start-game-days",
-        limited=False,
-        service_account="tiphys-schedules",
     ) as template:
         template.labels = {**(template.labels or {}), "tiphys.dev/internal": "true"}
         template.metrics = metrics.of_schedule("start-game-days")

@@ -6,6 +6,7 @@ from hera.workflows import Steps, WorkflowTemplate
 
 from steps.backup.step import backup
 from steps.undo.step import drill_undo
+from steps.upgrade_cluster.runbook import RUNBOOK
 from steps.upgrade_cluster.step import check_upgrade, upgrade_cluster
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MEASURING, MOVING
@@ -40,12 +41,11 @@ def build() -> WorkflowTemplate:
         parameters=workflow_parameters([check_upgrade, upgrade_cluster]),
         entrypoint="upgrade",
         on_exit="afterwards",
-        service_account="tiphys-upgrades",
     ) as template:
         check_container = container(check_upgrade, s3=True, s3_needed=False)
         backup_container = container(backup, s3=True, s3_needed=False, backup_key=True, size=MOVING)
         upgrade_container = container(upgrade_cluster, s3=True, s3_needed=False, size=MEASURING)
-        undo = container(drill_undo, timeout="60m")
+        undo = container(drill_undo, timeout=f"{RUNBOOK.rollback_seconds // 60}m")
         with Steps(name="afterwards"):
             call(drill_undo, undo, values={"keep-ledger": "false"})
         with Steps(name="upgrade"):

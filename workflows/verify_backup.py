@@ -43,10 +43,6 @@ def build() -> WorkflowTemplate:
         description=DESCRIPTION,
         parameters=workflow_parameters([verify_prepare]),
         on_exit="afterwards",
-        # Do not take the cluster's mutex, because a verification changes nothing and need not block other runbooks.
-        # Verifications of one cluster still run one at a time, because they would slow each other down.
-        mutex="verify-{{workflow.parameters.cluster}}",
-        service_account="tiphys-verifications",
     ) as template:
         prepare = container(verify_prepare, timeout="10m", s3=True, backup_key=True)
         objects = container(verify_objects, s3=True, size=MOVING)

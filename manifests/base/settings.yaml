@@ -13,6 +13,8 @@ metadata:
 data:
   # Maximum number of concurrent runbook runs. Further runs wait.
   max-concurrent-runs: "4"
+  # Dry runs are counted separately, so that they do not wait for other runs.
+  max-concurrent-dry-runs: "100"
   # Add mysql-tls-verify: "on" to verify MySQL's certificates against each cluster's own CA (docs/gitops.md).
   # For notifications (docs/notifications.md), add argo-ui-url: "https://argo.example.com" to get links, and
   # notify-successes: "on" or a list of templates to report successful runs too.

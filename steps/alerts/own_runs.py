@@ -11,21 +11,18 @@ from steps.kube.pods import name_of
 from steps.kube.workflows import is_over, nodes_of, phase_of
 from steps.locks import cluster_lock
 from steps.parameters import spelling
+from steps.runbook import Disruption, declarations
 
 DRAIN = "drain-measure"
-RESTARTING_STEPS = frozenset(
-    {
-        *("drill-measure", DRAIN, "drill-undo", "rolling-restart", "scale-cluster", "set-config", "upgrade-cluster"),
-        *("rebuild-member", "deploy-cluster", "create-copy", "restore"),
-    }
-)
+_STEPS = {step: effect for each in declarations().values() for step, effect in each.disruptions.items()}
+RESTARTING_STEPS = frozenset(step for step, effect in _STEPS.items() if effect is not Disruption.SWITCH)
 """Names of the steps that stop servers.
 
 These steps are recognized by name, because checking the cluster lock is not enough. Some of them take no lock, and the
 others may have released it by the time an event is handled.
 """
 
-ELECTING_STEPS = RESTARTING_STEPS | {"switch-primary", "set-topology", "topology-undo"}
+ELECTING_STEPS = frozenset(_STEPS)
 """Steps that can change the primary."""
 
 MARGIN = timedelta(seconds=2)
@@ -40,10 +37,10 @@ def arguments_of(run: Object) -> dict[str, str]:
 def lock_holder(cluster: Object, runs: Sequence[Object], at: datetime) -> str:
     """Return the name of the run that acquired the cluster lock before `at` and still holds it, or an empty string.
 
-    A switch-primary run is ignored, because it does not stop any server.
+    A run that only moves the primary is ignored, because it does not stop any server.
     """
     lock = cluster_lock.read_annotation(cluster)
-    if lock is None or lock.fault == "switch-primary":
+    if lock is None or _STEPS.get(lock.fault) is Disruption.SWITCH:
         return ""
     since = parse_time(lock.since)
     phases = {name_of(run): phase_of(run) for run in runs}

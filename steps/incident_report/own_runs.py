@@ -12,17 +12,21 @@ from steps.kube.workflows import OVER, nodes_of, phase_of
 from steps.locks.record import read_annotation
 from steps.mysql.source_spec import lookup
 from steps.parameters import spelling
+from steps.runbook import Disruption, declarations
 
 _SWITCH = {Kind.PRIMARY_SWITCHED}
 _RESTART = _SWITCH | {Kind.SHUT_DOWN, Kind.POD_DELETED, Kind.EVICTED}
-_ISOLATION = {Kind.EXPELLED, Kind.QUORUM_LOST, Kind.PROBE_KILLED}
-_KILL = {Kind.CRASHED, Kind.KILLED, Kind.QUORUM_LOST}
+_SIGNS = {
+    Disruption.SWITCH: _SWITCH,
+    Disruption.RESTART: _RESTART,
+    Disruption.KILL: {Kind.CRASHED, Kind.KILLED, Kind.QUORUM_LOST},
+    Disruption.ISOLATE: {Kind.EXPELLED, Kind.QUORUM_LOST, Kind.PROBE_KILLED},
+}
 EFFECTS = {
-    **dict.fromkeys(("switchover", "switch-primary", "set-topology", "topology-undo"), _SWITCH),
-    **dict.fromkeys(("rolling-restart", "set-config", "upgrade-cluster", "scale-cluster", "rebuild-member"), _RESTART),
-    **dict.fromkeys(("delete-pod", "restart-container", "drain-node", "drain-measure"), _RESTART),
-    **dict.fromkeys(("crash", "quorum-loss", "full-outage"), _KILL),
-    **dict.fromkeys(("freeze", "partition"), _ISOLATION),
+    name: _SIGNS[effect]
+    for each in declarations().values()
+    for name, effect in {**each.disruptions, **each.faults}.items()
+    if effect in _SIGNS
 }
 """The kinds of disruption that each drill fault and runbook step can cause.
 

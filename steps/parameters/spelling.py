@@ -31,7 +31,8 @@ _TIME_UNIT = r"s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?"
 _NUMBER = r"[0-9]+\.?[0-9]*"
 _DURATION = r"([0-9]+[smhd])+"
 _SPACE = " \t\r\n"
-_BOOLEANS = dict.fromkeys(("true", "t", "yes", "y", "on", "1"), "true")
+TRUE = ("true", "t", "yes", "y", "on", "1")
+_BOOLEANS = dict.fromkeys(TRUE, "true")
 _BOOLEANS |= dict.fromkeys(("false", "f", "no", "n", "off", "0"), "false")
 
 

@@ -17,6 +17,7 @@ from steps.kube.workflows import OVER, phase_of
 from steps.locks.cluster_lock import is_stale
 from steps.log import log
 from steps.parameters import NAMESPACE_NAME
+from steps.runbook import Declaration, lock_owner
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
@@ -71,10 +72,8 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     from steps.locks import cluster_lock, journal, multi_primary
     from steps.reap import dead_letters
     from steps.schedule_binlogs.step import resume_if_needed
-    from steps.set_config import undo as settings_undo
     from steps.set_topology import undo as topology_undo
     from steps.undo import step as undo
-    from steps.upgrade_cluster import rollback
     from steps.verify_backup import scratch_cluster
 
     deadline = polling.now() + undo.PRIMARY_TIMEOUT
@@ -98,9 +97,8 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
     all_locks = [*locks.values(), *(entry.lock for entry in entries), *(lock for _, lock in cordons), *policies]
     now = datetime.now(UTC)
     stale = {lock.workflow for lock in all_locks if is_stale(lock, phases, now)}
-    # Roll back set-config and upgrade-cluster last, because their rollbacks may restart servers, which is slow.
-    slow_faults = (settings_undo.NAME, rollback.NAME)
-    slow = {name: lock for name, lock in locks.items() if lock.fault in slow_faults and lock.workflow in stale}
+    # Run slow rollbacks last, so that they do not delay the other cleanups.
+    slow = {name: lock for name, lock in locks.items() if _is_slow(lock) and lock.workflow in stale}
     wait_for_pods(kube, stale)
     count, errors = 0, ErrorCollector()
     with errors.collect(what="idle label of schedule-binlogs"):
@@ -197,6 +195,11 @@ def _clean_up(kube: Kube, share_runs: Callable[[list[Object]], None]) -> ReapOut
                 _delete_letter(kube, letter.name)
     errors.raise_first()
     return ReapOutputs(count, remaining_letters)
+
+
+def _is_slow(lock: ClusterLock) -> bool:
+    runbook = lock_owner(lock.fault)
+    return runbook is not None and runbook.rollback_seconds > Declaration.rollback_seconds
 
 
 def _visible_cordons(kube: Kube) -> list[tuple[str, Cordon]]:

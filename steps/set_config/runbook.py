@@ -7,7 +7,7 @@ RUNBOOK = Declaration(
     changes=("settings",),
     disruptions={"set-config": Disruption.RESTART},
     rollback="steps.set_config.undo:undo_from_lock",
-    rollback_seconds=3600,
+    rollback_seconds=1800,
     dry_run=PREFLIGHT,
     account="tiphys-config",
     # `settings` accepts any server option, so callers may only reapply the stored configuration.

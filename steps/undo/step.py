@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from steps.declare import step, target_options
@@ -9,6 +10,8 @@ from steps.drills import options
 from steps.errors import StepError
 from steps.log import log
 from steps.options import workflow as workflow_option
+from steps.runbook import lock_owner
+from steps.undo import custom
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -84,32 +87,11 @@ def undo_entry(kube: Kube, entry: Entry) -> None:
 
 def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
     """Roll back a run's changes to Kubernetes resources. The InnoDBCluster may already have been deleted."""
-    from steps.faults.fault import FaultContext
-    from steps.faults.registry import FAULTS
-    from steps.mysql.connection import Credentials
-    from steps.node_drain_drill import fault as drain
-    from steps.rebuild_member import volume as rebuild
-    from steps.rebuild_member.plan import NAME as REBUILD
-    from steps.recover_table import cleanup as recovery
-    from steps.set_config import undo as settings_undo
-    from steps.upgrade_cluster import rollback
-
-    if lock.fault == drain.NAME:
-        for change in drain.uncordon_all(kube, lock.workflow):
-            log("change-undone", what=change)
-    if lock.fault == settings_undo.NAME:
-        settings_undo.undo_from_lock(kube, name, lock)
-    if lock.fault == rollback.NAME:
-        rollback.rollback_from_lock(kube, name, lock)
-    if lock.fault == REBUILD:
-        rebuild.report_unfinished(kube, name, lock)
-    if lock.fault == recovery.NAME:
-        recovery.clean_up(kube, name, lock.workflow, seconds=recovery.REAP_SECONDS)
-    if (fault := FAULTS.get(lock.fault)) is not None:
-        # Pass empty credentials, because reverting a drill's fault needs no SQL and the root Secret may be gone.
-        no_credentials = Credentials("", "")
-        for change in fault.undo(FaultContext(kube, name, no_credentials, lock.workflow), lock.previous_state):
-            log("change-undone", what=change)
+    runbook = lock_owner(lock.fault)
+    if custom.MARK in lock.previous_state:
+        custom.roll_back(kube, name, lock)
+    elif runbook is not None and runbook.rollback:
+        resolve_name(runbook.rollback)(kube, name, lock)
 
 
 def clear_ledger(kube: Kube, cluster: Object, runs: Collection[str], *, seconds: float = 0.0) -> list[str]:

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import yaml
+from waiting import eventually
 
 from steps import api
 from steps.locks import cluster_lock
@@ -35,3 +36,66 @@ def test_the_documented_runbook_analyzes_tables_and_releases_the_lock(platform, 
             platform.kube.delete("workflowtemplates", "analyze-tables")
     assert run.outputs == {"tables": "1"}
     assert cluster_lock.read(platform.kube.cluster(demo)) is None
+
+
+STEP = """
+from steps import api
+
+RUNBOOK = api.Declaration(name="paint", rollback="paint:roll_back")
+
+def roll_back(kube, cluster, lock):
+    kube.label("innodbclusters", cluster, {"colour": lock.previous_state["colour"]})
+
+@api.step("paint")
+@api.target_options
+@api.option("--workflow", required=True, help="Workflow.")
+@api.option("--seconds", type=int, default=0, help="Time until the step fails.")
+def paint(namespace: str, cluster: str, workflow: str, seconds: int) -> None:
+    "Change a label, and then fail."
+    kube = api.connect_kube(namespace)
+    with api.hold_lock(kube, cluster, workflow, RUNBOOK.name, state={"colour": None}):
+        kube.label("innodbclusters", cluster, {"colour": "red"})
+        list(api.poll(seconds))
+        raise api.StepError("out of paint")
+
+if __name__ == "__main__":
+    paint()
+"""
+TEMPLATE = """
+import paint
+from workflows import api
+
+texts = dict.fromkeys(("title", "summary", "description"), "Paint")
+parameters = api.workflow_parameters([paint.paint])
+with api.runbook("paint", **texts, parameters=parameters, declaration=paint.RUNBOOK) as template:
+    api.container(paint.paint, program=["python", paint.__file__])
+template.to_dict()
+print(template.to_yaml())
+"""
+
+
+def test_custom_rollback_runs_in_the_exit_handler_and_reap_never_skips_it(platform, demo, tmp_path):
+    def state():
+        cluster = platform.kube.cluster(demo)
+        return cluster["metadata"]["labels"].get("colour"), cluster_lock.read(cluster) is not None
+
+    (tmp_path / "paint.py").write_text(STEP)
+    manifest = subprocess.check_output([sys.executable, "-c", TEMPLATE], cwd=tmp_path, text=True)
+    platform.kube.create("workflowtemplates", yaml.safe_load(manifest))
+    failed = platform.run("paint", cluster=demo)
+    assert "out of paint" in platform.logs(failed) and state() == (None, False), platform.logs(failed)
+
+    name = platform.submit("paint", cluster=demo, seconds=600)
+    eventually(lambda: state() == ("red", True), "the label to change")
+    assert platform.tiphys("terminate", name).returncode == 0
+    platform.ended(name)
+    reaped = platform.run("reap-once")
+    assert reaped.phase == "Failed" and "TIPHYS_ROLLBACK=paint:roll_back" in platform.logs(reaped)
+    assert state() == ("red", True)
+
+    command = [sys.executable, "-m", "steps.cli", "drill-undo", "--namespace=tiphys", f"--cluster={demo}"]
+    variables = {"TIPHYS_ROLLBACK": "paint:roll_back", "STEP_OUTPUTS": str(tmp_path)}
+    environment = platform.environment | variables
+    subprocess.run([*command, f"--workflow={name}"], cwd=tmp_path, env=environment, check=True)
+    assert state() == (None, False)
+    platform.kube.delete("workflowtemplates", "paint")

@@ -314,28 +314,3 @@ def test_scheduled_backup_waits_for_the_run_that_holds_the_cluster_mutex(holder:
     # A backup of a different cluster does not wait either.
     assert play(new_workflow(built("verify-backup"), cluster("shop"), "20261120")).phase == "Running"
     assert play(new_workflow(built("backup"), cluster("bank"), "20261120")).phase == "Running"
-
-
-def test_every_template_that_changes_a_cluster_holds_its_lock(templates: list[dict[str, Any]]) -> None:
-    free = {"check-cluster", "verify-backup", "incident-report", "notify-test", "dispatch-failure"}
-    free |= {"reap-once", "check-all-clusters-once", "schedule-binlogs-once", "start-for-clusters"}
-    # These templates use a separate mutex instead of the cluster's.
-    # If a template held the cluster's mutex and started a child run that needs it too, they would deadlock.
-    own = {
-        "archive-binlogs": "binlogs-{{workflow.parameters.cluster}}",
-        "game-day": "game-day-{{workflow.parameters.cluster}}",
-        "prune-backups": "prune-backups-{{workflow.parameters.cluster}}",
-        "start-game-days": "start-game-days",
-        "dispatch-alerts": "dispatch-alerts",
-        # recover-table takes the cluster lock only while it swaps the tables.
-        "recover-table": "recover-{{workflow.parameters.cluster}}",
-    }
-    for manifest in templates:
-        name = manifest["metadata"]["name"]
-        if name not in free:
-            # `set-topology` takes the mutex per step, so that other runs can start during its `lifetime` wait.
-            steps = [t for t in manifest["spec"]["templates"] if "container" in t and t["name"] != "tiphys-notify"]
-            holders = steps if name == "set-topology" else [manifest["spec"]]
-            for holder in holders:
-                locks = holder["synchronization"]["mutexes"]
-                assert locks == [{"name": own.get(name, "cluster-{{workflow.parameters.cluster}}")}], name

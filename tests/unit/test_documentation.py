@@ -177,11 +177,3 @@ def test_messages_quoted_in_troubleshooting_exist_in_the_source() -> None:
     quotes.discard("too many open files")  # This message comes from the operating system, not from Tiphys.
     assert quotes
     assert [quote for quote in sorted(quotes) if any(part.strip() not in strings for part in quote.split("..."))] == []
-
-
-def test_safety_page_lists_exactly_the_runbooks_with_a_dry_run() -> None:
-    section = (PROJECT / "docs" / "safety.md").read_text().split("## Dry runs")[1].split("\n## ")[0]
-    first_cells = re.findall(r"^\| (`.+?) \|", section, re.MULTILINE)
-    listed = {name for cell in first_cells for name in re.findall(r"`([^`]+)`", cell)}
-    manifests = (PROJECT / "manifests" / "base" / "workflows").glob("*.yaml")
-    assert listed == {path.stem for path in manifests if re.search(r"name: dry-run$", path.read_text(), re.MULTILINE)}

@@ -20,9 +20,9 @@ spec:
 SEMAPHORE = "tiphys/ConfigMap/settings/runs"
 
 
-def run(world: World, name: str, cluster: str) -> Play:
+def run(world: World, name: str, cluster: str, **fields: int) -> Play:
     parameters = [{"name": "cluster", "value": cluster}]
-    spec = {"workflowTemplateRef": {"name": "t"}, "arguments": {"parameters": parameters}}
+    spec = {"workflowTemplateRef": {"name": "t"}, "arguments": {"parameters": parameters}, **fields}
     return Play(world, {"kind": "Workflow", "metadata": {"name": name}, "spec": spec}, lambda node, pod: None).go()
 
 
@@ -48,13 +48,24 @@ def test_mutex_runs_one_workflow_per_cluster_in_creation_order() -> None:
         assert "synchronization" not in plays[n].status
 
 
-def test_semaphore_limits_runs_and_mutex_waiter_does_not_block_others() -> None:
-    world = World(TEMPLATE, limits={SEMAPHORE: 2})
-    first, second, other, third = (run(world, f"w{n}", c) for n, c in enumerate(["a", "a", "b", "c"]))
-    assert [p.phase for p in (first, second, other, third)] == ["Running", "Pending", "Running", "Pending"]
-    assert third.status["message"] == f"Waiting for {SEMAPHORE} lock. Lock status: 0/2"
+def test_waiter_for_a_mutex_and_a_semaphore_blocks_the_queue_of_the_semaphore() -> None:
+    world = World(TEMPLATE, limits={SEMAPHORE: 4})
+    first, second, other = (run(world, f"w{n}", c) for n, c in enumerate(["a", "a", "b"]))
+    assert [p.phase for p in (first, second, other)] == ["Running", "Pending", "Pending"]
+    assert other.status["message"] == f"Waiting for {SEMAPHORE} lock. Lock status: 3/4"
+    world.locks.release("tiphys/w1")
+    assert other.go().phase == "Running"
+
+
+def test_only_the_priority_of_the_workflow_itself_counts() -> None:
+    world = World(TEMPLATE, limits={SEMAPHORE: 4})
+    first, oldest = run(world, "w0", "a"), run(world, "w1", "a")
+    world.manifests[0]["spec"]["priority"] = 20
+    from_template, own = run(world, "w2", "a"), run(world, "w3", "a", priority=10)
     finish(first)
-    assert [p.go().phase for p in (second, third)] == ["Running", "Pending"], "the older waiter must be served first"
+    finish(own)
+    assert world.granted == ["tiphys/w3", "tiphys/w1"]
+    assert [oldest.go().phase, from_template.go().phase] == ["Running", "Pending"]
 
 
 def test_raising_the_semaphore_limit_admits_waiters() -> None:

@@ -97,7 +97,8 @@ def test_only_the_approval_step_sets_approved() -> None:
 def test_game_day_takes_a_mutex_but_no_drill_semaphore() -> None:
     locks = build().to_dict()["spec"]["synchronization"]
     assert "semaphores" not in locks
-    assert [item["name"] for item in locks["mutexes"]] == ["game-day-{{workflow.parameters.cluster}}"]
+    [mutex] = locks["mutexes"]
+    assert mutex["name"].endswith(": 'game-day-'}}{{workflow.parameters.cluster}}")
 
 
 def test_comparability_depends_on_load_but_not_on_budgets() -> None:

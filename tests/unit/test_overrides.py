@@ -33,7 +33,9 @@ def manifests(kind):
 
 def play(template, ends, defaults=None, **values):
     """Run a template with the controller's `templateDefaults`. `ends` maps each step name to its pods' result."""
-    world = World(limits={"tiphys/ConfigMap/tiphys-settings/max-concurrent-runs": 4})
+    world = World(
+        limits={f"tiphys/ConfigMap/tiphys-settings/max-concurrent-{each}": 4 for each in ("runs", "dry-runs")}
+    )
     world.manifests = list(manifests("WorkflowTemplate").values())
     parameters = [{"name": name, "value": value} for name, value in {"cluster": "demo", **values}.items()]
     spec = {"workflowTemplateRef": {"name": template}, "arguments": {"parameters": parameters}}
@@ -73,11 +75,12 @@ def test_a_failed_drill_injects_once_under_default_retries(failing):
     for _ in range(10):
         run.wait(60)
     assert run.phase == "Failed"
-    assert sorted(started(run)) == sorted(set(started(run))) and "drill-measure" in started(run)
+    steps = [name for name in started(run) if name != "drill-undo"]
+    assert sorted(steps) == sorted(set(steps)) and "drill-measure" in steps and started(run).count("drill-undo") <= 2
 
 
 def test_a_drill_that_passes_fails_only_if_it_cannot_be_undone():
-    assert drill().phase == "Succeeded" and started(drill()).count("drill-undo") == 1
+    assert drill().phase == "Succeeded" and started(drill()).count("drill-undo") == 2
     assert drill(undo=End(1)).phase == "Failed"
     assert play("failover-drill", {}, fault="crash", **{"dry-run": "true"}).node(".onExit")["phase"] == "Succeeded"
 
@@ -115,6 +118,7 @@ def test_steps_below_retry_nodes_are_shown_once_and_in_place():
         (1, "drill", "Failed"),
         (2, "drill-measure", "Succeeded"),
         (2, "drill-report", "Failed"),
+        (2, "release-lock", "Succeeded"),
         (0, "onExit", "Succeeded"),
         (1, "drill-undo", "Succeeded"),
         (1, "drill-late-report", "Succeeded"),

@@ -198,7 +198,8 @@ def test_outputs_and_artifacts_come_from_the_return_type(template: dict[str, Any
 def test_runs_on_one_cluster_exclude_each_other(template: dict[str, Any]) -> None:
     locks = template["spec"]["synchronization"]
     assert locks["mutexes"] == [{"name": "cluster-{{workflow.parameters.cluster}}"}]
-    assert locks["semaphores"][0]["configMapKeyRef"]["key"] == "max-concurrent-runs"
+    slot, *others = (each["synchronization"] for each in template["spec"]["templates"] if "semaphores" in str(each))
+    assert slot["semaphores"][0]["configMapKeyRef"]["key"] == "max-concurrent-runs" and not others
 
 
 def test_conflicting_definitions_of_a_parameter_are_rejected() -> None:

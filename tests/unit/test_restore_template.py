@@ -88,9 +88,8 @@ def test_schemas_and_tables_may_have_a_dollar_in_their_names() -> None:
     assert restore.make_context("restore", arguments).params["schemas"] == "a$b"
 
 
-def test_template_has_cluster_mutex_s3_settings_and_global_outputs() -> None:
+def test_template_has_s3_settings_and_global_outputs() -> None:
     spec = built()["spec"]
-    assert spec["synchronization"]["mutexes"] == [{"name": "cluster-{{workflow.parameters.cluster}}"}]
     template = next(each for each in spec["templates"] if each["name"] == "restore-backup")
     variables = {variable["name"] for variable in template["container"]["env"]}
     assert {"S3_ENDPOINT", "S3_BUCKET", "AWS_SECRET_ACCESS_KEY", "TIPHYS_WORKFLOW"} <= variables

@@ -200,7 +200,7 @@ def test_targets_have_no_fallback_anywhere() -> None:
             assert parameter["src"]["dataKey"] == f"body.{names[index]}"
             if names[index] in ("cluster", "namespace", "backup"):
                 assert "value" not in parameter["src"]
-        assert set(workflow["spec"]) == {"workflowTemplateRef", "arguments"}
+        assert set(workflow["spec"]) - {"priority"} == {"workflowTemplateRef", "arguments"}
 
 
 def test_every_trigger_has_retries_a_rate_limit_and_a_dead_letter() -> None:

@@ -72,17 +72,6 @@ def test_step_accepts_the_defaults_of_its_form(name: str) -> None:
         assert all(value != "" for value in context.params.values()), "an empty string must be treated as omitted"
 
 
-@pytest.mark.parametrize("name", ["deploy-cluster", "scale-cluster", "load-sample-data"])
-def test_templates_that_change_a_cluster_take_its_mutex(name: str) -> None:
-    locks = built(name)["spec"]["synchronization"]
-    assert locks["mutexes"] == [{"name": "cluster-{{workflow.parameters.cluster}}"}]
-    assert locks["semaphores"][0]["configMapKeyRef"]["key"] == "max-concurrent-runs"
-
-
-def test_check_cluster_takes_no_mutex() -> None:
-    assert "mutexes" not in built("check-cluster")["spec"]["synchronization"]
-
-
 @pytest.mark.parametrize("name", [*TEMPLATES, "check-all-clusters"])
 def test_local_platform_supports_every_field(name: str) -> None:
     assert not_honoured({f"{name}.yaml": built(name)}) == []

@@ -79,7 +79,7 @@ def _acquire_locks(
     namespace = run.workflow["metadata"]["namespace"]
     keys = lock_keys(substitute(template["synchronization"], variables), namespace)
     holder = f"{namespace}/{run.name}/{node_id(run.name, name)}"
-    waiting_for = run.locks.acquire(holder, keys, created=run.workflow["metadata"]["creationTimestamp"])
+    waiting_for = run.locks.acquire(holder, keys, run.priority, run.workflow["metadata"]["creationTimestamp"])
     kind = "Retry" if template.get("retryStrategy") else _kind(template)
     node = run.node(name) or run.add(name, kind, ref, place, "Pending")
     node.setdefault("inputs", inputs)

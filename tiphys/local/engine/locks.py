@@ -1,8 +1,8 @@
 """Mutexes and semaphores shared between workflows, with their holders and wait queues.
 
-A waiter acquires all of its locks at once or none of them, which prevents deadlocks. Free locks go to the oldest waiter
-whose locks are all available. In Argo, the first waiter for a semaphore blocks the rest of the queue if it is also
-waiting for a mutex. In this engine, later waiters can overtake it, but it keeps its position in the queue.
+A waiter acquires all of its locks at once or none of them. As in Argo, it is in the queue of each of them, ordered by
+priority and then by creation time, and only the head of a queue is served. A waiter that needs a busy lock therefore
+also blocks the queues of its other locks.
 """
 
 from __future__ import annotations
@@ -69,37 +69,40 @@ class Locks:
         for key in requested:
             self.limit(key)  # Raise SpecError before queueing the request if the lock's limit is unknown.
         self.wait(holder, requested, priority, created)
-        self.serve(requested, unnotified=holder)
+        self.serve(unnotified=holder)
         if holder not in self.waiters:
             return ""
-        return next((key for key in requested if not self._free(key, holder)), requested[0])
+        age = self.waiters[holder].age
+        behind = {key for waiter in self.waiters.values() if waiter.age < age for key in waiter.keys}
+        return next((key for key in requested if key in behind or not self._free(key, holder)), requested[0])
 
     def release(self, holder: str) -> None:
         """Release all locks of `holder` and remove it from the wait queue."""
-        self.waiters.pop(holder, None)
+        waiter = self.waiters.pop(holder, None)
         released = [key for key, holders in self.holders.items() if holder in holders]
         for key in released:
             self.holders[key].discard(holder)
             if not self.holders[key]:
                 del self.holders[key]
-        if released:
-            self.serve(tuple(released))
+        if released or waiter:
+            self.serve()
 
     def serve(self, keys: tuple[str, ...] | None = None, unnotified: str = "") -> None:
-        """Grant free locks to the waiters, oldest first.
+        """Grant free locks to the waiters at the heads of the queues.
 
         If `keys` is given, only the waiters for those locks are considered.
         """
-        candidates = [
-            waiter for waiter in self.waiters.values() if keys is None or not set(keys).isdisjoint(waiter.keys)
-        ]
-        for waiter in sorted(candidates, key=lambda waiter: waiter.age):
-            if all(self._free(key, waiter.holder) for key in waiter.keys):
+        blocked: set[str] = set()
+        for waiter in sorted(self.waiters.values(), key=lambda waiter: waiter.age):
+            is_considered = keys is None or not set(keys).isdisjoint(waiter.keys)
+            if is_considered and all(key not in blocked and self._free(key, waiter.holder) for key in waiter.keys):
                 for key in waiter.keys:
                     self.hold(waiter.holder, key)
                 del self.waiters[waiter.holder]
                 if waiter.holder != unnotified:
                     self.granted(waiter.holder)
+            else:
+                blocked.update(waiter.keys)
 
     def _free(self, key: str, holder: str) -> bool:
         holders = self.holders.get(key, set())

@@ -29,7 +29,6 @@ from tiphys.local.engine.model import (
     Json,
     PodView,
     SpecError,
-    any_int,
     failed,
     fulfilled,
 )
@@ -248,7 +247,7 @@ def _acquire_locks(run: Run) -> bool:
         waiting_for = run.locks.acquire(
             f"{meta['namespace']}/{run.name}",
             keys,
-            any_int(run.spec.get("priority", 0), "spec.priority"),
+            run.priority,
             meta["creationTimestamp"],
         )
     except SpecError as error:

@@ -73,6 +73,11 @@ class Run:
         return {**workflow, "metadata": metadata, "status": copied}
 
     @property
+    def priority(self) -> int:
+        """The priority in lock queues. As in Argo, that of a referenced WorkflowTemplate is ignored."""
+        return any_int(self.workflow["spec"].get("priority", 0), "spec.priority")
+
+    @property
     def name(self) -> str:
         return str(self.workflow["metadata"]["name"])
 

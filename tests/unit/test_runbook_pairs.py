@@ -1,0 +1,205 @@
+"""Tests of every pair of runbooks: the declarations predict what the rendered manifests do on the engine's locks."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any
+
+import pytest
+import yaml
+from engine_simulation import End, Play, World
+
+from eventsources.triggerable import APPLICATION, BRAKES, INTERNAL_LABEL, LOSSES, triggerable
+from steps.faults.registry import FAULTS
+from steps.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
+
+ROOT = Path(__file__).parents[2]
+MANIFESTS = {
+    manifest["metadata"]["name"]: manifest
+    for file in sorted((ROOT / "manifests/base/workflows").glob("*.yaml"))
+    if (manifest := yaml.load(file.read_text(), yaml.CSafeLoader))["kind"] == "WorkflowTemplate"
+}
+SETTINGS = yaml.safe_load((ROOT / "manifests/base/settings.yaml").read_text())["data"]
+RULES = declarations()
+LISTED = [name for name, each in MANIFESTS.items() if INTERNAL_LABEL not in each["metadata"]["labels"]]
+DRY = [name for name, each in RULES.items() if each.dry_run]
+REPAIRS = ["rebuild-member", "recover-table", "switch-primary", "undo-transaction"]
+OUTPUTS = {
+    **dict.fromkeys(("go", "goes-on", "sound"), "true"),
+    **dict.fromkeys(("needs-approval", "needs-backup", "goes-back", "full"), "false"),
+    "node": "node-1",
+}
+
+
+class Run(Play):
+    """A run whose preflight succeeds, and whose first other step keeps running until `finish` is called."""
+
+    def __init__(self, world: World, template: str, cluster: str = "a", dry: str = "false", **outputs: str) -> None:
+        world.now += timedelta(seconds=1)
+        given = {"cluster": cluster, "dry-run": dry}
+        parameters = [
+            {"name": each["name"], "value": given.get(each["name"], each.get("value", "x"))}
+            for each in MANIFESTS[template]["spec"]["arguments"]["parameters"]
+        ]
+        spec = {"workflowTemplateRef": {"name": template}, "arguments": {"parameters": parameters}}
+        metadata = {"name": f"{template}-{world.now:%M%S}"}
+        self.outputs = OUTPUTS | {name.replace("_", "-"): value for name, value in outputs.items()}
+        super().__init__(world, {"kind": "Workflow", "metadata": metadata, "spec": spec | priority_of(template)})
+        self.script = lambda node, pod: (
+            End(outputs=self.outputs) if node.endswith(("preflight(0)", "notify(0)")) else None
+        )
+        assert not self.go().ended, self.status["message"]
+
+    @property
+    def works(self) -> bool:
+        return any(not view.finished for view in self.go().pods.values())
+
+    def finish(self) -> None:
+        self.script = lambda node, pod: End(outputs=self.outputs)
+        assert self.go().phase == "Succeeded", self.phases()
+
+
+def new_world(slots: int = 4) -> World:
+    limits = {"max-concurrent-runs": slots, "max-concurrent-dry-runs": SETTINGS["max-concurrent-dry-runs"]}
+    world = World(limits={f"tiphys/ConfigMap/tiphys-settings/{key}": int(value) for key, value in limits.items()})
+    world.manifests = list(MANIFESTS.values())
+    return world
+
+
+def outcome(first: Declaration, second: Declaration) -> str:
+    """Return what happens if `second` starts while `first` works on the same cluster.
+
+    "yield" means that both run, and that the backup continues or is retried if it loses its server.
+    """
+    if {first.lock.run, first.lock.work} & {second.lock.run, second.lock.work} - {None}:
+        return "wait"
+    pair = {first.name: second, second.name: first}
+    return "yield" if "backup" in pair and pair["backup"].disruptions else "together"
+
+
+def test_every_template_has_a_declaration() -> None:
+    assert set(MANIFESTS) == set(RULES)
+
+
+@pytest.mark.parametrize("name", MANIFESTS)
+def test_declaration_matches_its_template(name: str) -> None:
+    rules, spec = RULES[name], MANIFESTS[name]["spec"]
+    parameters = {each["name"] for each in spec.get("arguments", {}).get("parameters", [])}
+    templates = {each["name"]: each for each in spec["templates"]}
+    assert spec["serviceAccountName"] == rules.account
+    assert bool(rules.dry_run) == ("dry-run" in parameters)
+    assert set(rules.narrowed) <= set(rules.webhook or ()) <= parameters
+    assert not set(rules.webhook or ()) & (APPLICATION | BRAKES | LOSSES | {"allow-outage", "replace"})
+    assert set(rules.disruptions) <= set(templates)
+    assert rules.approval == ("needs-approval" in json.dumps(spec))
+    if rules.rollback:
+        assert callable(resolve_name(rules.rollback)) and spec["onExit"]
+    for each in (spec, *templates.values()):
+        requests = [lock for kind in each.get("synchronization", {}).values() for lock in kind]
+        assert len(requests) <= 1, "a request for several locks blocks all of their queues"
+        assert not (requests and each.get("timeout", "87600h") != "87600h") or each["name"] == "topology-undo"
+
+
+@pytest.mark.parametrize("first", LISTED)
+def test_manifests_behave_as_the_declarations_predict(first: str) -> None:
+    world = new_world()
+    assert Run(world, first).works
+    holders = {key: set(names) for key, names in world.locks.holders.items()}
+    for second in LISTED:
+        waits = outcome(RULES[first], RULES[second]) == "wait"
+        assert Run(world, second).works != waits, second
+        assert Run(world, second, cluster="b").works, f"{second} on another cluster"
+        world.locks.holders = {key: set(names) for key, names in holders.items()}
+        world.locks.waiters.clear()
+
+
+def test_safety_rules_hold_for_every_pair() -> None:
+    backup = RULES["backup"]
+    restarting = {name for name, each in RULES.items() if set(each.disruptions.values()) - {Disruption.SWITCH}}
+    for name in (restarting | {"restore", "load-sample-data", "backup"}) - {"rebuild-member"}:
+        assert outcome(backup, RULES[name]) == "wait", name
+    assert [outcome(backup, RULES[name]) for name in REPAIRS] == ["yield", "together", "yield", "together"]
+    assert all(RULES[name].priority > backup.priority and not RULES[name].limited for name in REPAIRS)
+    # `recover-table` works on a scratch server, and takes the cluster lock for its swap.
+    changing = [each for each in RULES.values() if (each.changes or each.disruptions) and each.name != "recover-table"]
+    assert {outcome(first, second) for first in changing for second in changing} == {"wait"}
+    assert {outcome(each, RULES["check-cluster"]) for each in RULES.values()} == {"together"}
+
+
+@pytest.mark.parametrize("name", LISTED)
+def test_run_waits_for_a_slot_only_if_it_is_limited(name: str) -> None:
+    world = new_world(slots=1)
+    backup, run = Run(world, "backup", cluster="b"), Run(world, name)
+    assert run.works != RULES[name].limited
+    backup.finish()
+    assert run.works
+    run.finish()
+    assert not world.locks.everybody()
+
+
+@pytest.mark.parametrize("name", DRY)
+def test_dry_run_neither_waits_nor_blocks(name: str) -> None:
+    world = new_world(slots=1)
+    assert Run(world, name, dry="true").works and Run(world, name).works
+    assert Run(world, name, dry="true").works
+
+
+@pytest.mark.parametrize("name", ["scale-cluster", "undo-transaction"])
+@pytest.mark.parametrize("value", ["True", " YES ", "on", "1", "false", "No", "maybe", ""])
+def test_only_values_that_the_step_reads_as_true_skip_the_queue(name: str, value: str) -> None:
+    world = new_world()
+    Run(world, name)
+    is_dry = value in ("True", " YES ", "on", "1") or (value, name) == ("", "undo-transaction")
+    assert Run(world, name, dry=value).works == is_dry
+
+
+def test_run_that_waits_for_approval_holds_nothing_that_another_cluster_needs() -> None:
+    world = new_world(slots=1)
+    drill, queued = Run(world, "failover-drill", needs_approval="true"), Run(world, "backup")
+    assert not drill.works and not queued.works
+    assert Run(world, "switch-primary", cluster="b").works and Run(world, "backup", cluster="b").works
+
+
+@pytest.mark.parametrize("busy", ["a", "b"])
+@pytest.mark.parametrize("repair", REPAIRS)
+def test_run_that_is_queued_behind_a_backup_does_not_block_a_repair(repair: str, busy: str) -> None:
+    world = new_world(slots=1)
+    Run(world, "backup", cluster=busy)
+    assert not Run(world, "rolling-restart").works
+    assert Run(world, repair).works
+
+
+def test_run_that_waits_for_a_repair_holds_no_slot_and_is_outranked() -> None:
+    world = new_world(slots=1)
+    repair, restart, switch = (Run(world, name) for name in ("rebuild-member", "rolling-restart", "switch-primary"))
+    assert Run(world, "backup", cluster="b").works
+    repair.finish()
+    assert switch.works and not restart.works
+
+
+def test_drill_releases_the_cluster_lock_before_a_queued_repair_starts() -> None:
+    world = new_world()
+    drill, switch = Run(world, "failover-drill"), Run(world, "switch-primary")
+    drill.script = lambda node, pod: None if pod["spec"]["containers"][0]["command"][1] == "drill-undo" else End()
+    assert drill.works and not switch.works
+    drill.finish()
+    assert switch.works
+
+
+def test_every_fault_belongs_to_a_runbook_with_a_rollback() -> None:
+    assert all((owner := lock_owner(name)) and owner.rollback for name in (*FAULTS, "drain-node"))
+
+
+def test_reap_has_time_for_the_slowest_rollback() -> None:
+    [step] = [each for each in MANIFESTS["reap-once"]["spec"]["templates"] if each["name"] == "reap"]
+    assert int(step["timeout"].removesuffix("s")) > max(each.rollback_seconds for each in RULES.values())
+
+
+def test_webhook_parameters_are_the_released_ones() -> None:
+    lines = (ROOT / "tests/data/released-webhook-parameters.txt").read_text().splitlines()
+    expected: dict[str, Any] = {name: parameters for name, *parameters in map(str.split, lines)}
+    expected["restore"].append("dry-run")
+    assert {each.name: [parameter.name for parameter in each.parameters] for each in triggerable()} == expected

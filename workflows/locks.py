@@ -1,0 +1,160 @@
+"""Adds the mutexes and the semaphore that a runbook's declaration asks for to its templates.
+
+Argo serves only the head of a lock's queue, and a request for several locks joins all of their queues
+(`prepAcquire` and `checkAcquire` in workflow/sync). Every request is therefore for one lock, in a fixed order: the
+run's mutex, a slot of `max-concurrent-runs`, the mutex of the work. The last two are never held during an approval or
+an exit handler.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+
+from hera.workflows import models
+from hera.workflows.models import Synchronization, Template, WorkflowSpec, WorkflowStep
+
+from steps.parameters.spelling import TRUE
+from steps.runbook import Declaration
+from steps.s3.settings import CONFIG_MAP
+
+GATE = "wait-for-repairs"
+
+
+def _unless_dry(runbook: Declaration, parameters: Sequence[models.Parameter], real: str, dry: str) -> str:
+    """Return a tag that Argo replaces with the text `real`, or in a dry run with the value of the expression `dry`."""
+    defaults = {each.name: each.value for each in parameters}
+    if not runbook.dry_run or "dry-run" not in defaults:
+        return real
+    # A step replaces an empty value with the default.
+    spellings = [*TRUE, *([""] if defaults["dry-run"] == "true" else [])]
+    return f"{{{{=lower(trim(workflow.parameters['dry-run'])) in {spellings} ? {dry} : '{real}'}}}}"
+
+
+def mutex(runbook: Declaration, parameters: Sequence[models.Parameter], name: str) -> Synchronization:
+    """Return a request for a mutex. Argo cannot skip a lock, so a dry run gets one that no other run uses."""
+    prefix, brace, rest = name.replace("{cluster}", "{{workflow.parameters.cluster}}").partition("{")
+    prefix = _unless_dry(runbook, parameters, prefix, f"workflow.name + '-dry-{prefix}'")
+    return Synchronization(mutexes=[models.Mutex(name=prefix + brace + rest)])
+
+
+def _slot(runbook: Declaration, parameters: Sequence[models.Parameter]) -> Synchronization:
+    key = _unless_dry(runbook, parameters, "max-concurrent-runs", "'max-concurrent-dry-runs'")
+    selector = models.ConfigMapKeySelector(name=CONFIG_MAP, key=key)
+    return Synchronization(semaphores=[models.SemaphoreRef(config_map_key_ref=selector)])
+
+
+def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
+    """Add a runbook's locks to the spec of its WorkflowTemplate. Call this after all approvals have been added."""
+    parameters = (spec.arguments and spec.arguments.parameters) or []
+    if runbook.lock.run and not spec.synchronization:
+        spec.synchronization = mutex(runbook, parameters, runbook.lock.run)
+    locks = {"slot": _slot(runbook, parameters)} if runbook.limited else {}
+    if runbook.lock.work:
+        locks["lock"] = mutex(runbook, parameters, runbook.lock.work)
+    templates = {str(each.name): each for each in spec.templates or []}
+    entry = templates.get(str(spec.entrypoint))
+    if entry is None or not locks:
+        return
+    suspending = [each for each in _reached(templates, entry) if _suspends(templates, each)]
+    if not suspending and len(locks) == 1 and not entry.timeout and not entry.synchronization:
+        [entry.synchronization] = locks.values()
+        return
+    if not suspending or not entry.steps:
+        known = {each.name for each in parameters}
+        names = [each.name for each in (entry.inputs and entry.inputs.parameters) or [] if each.name in known]
+        step = WorkflowStep(name=entry.name, template=entry.name, arguments=_arguments("workflow", names))
+        entry = Template(name=f"{entry.name}-run", steps=[models.ParallelSteps(root=[step])])
+        spec.entrypoint = entry.name
+        templates[str(entry.name)] = entry
+    for parent in suspending or [entry]:
+        for step in list(_work(templates, parent)):
+            for kind, lock in reversed(locks.items()):
+                wrapper = _wrap(parent, step, kind, lock)
+                templates[str(wrapper.name)] = wrapper
+    if len(locks) > 1 and entry.steps:
+        # Wait for running repairs first, so that the run does not occupy a slot meanwhile or fail its preflight.
+        templates[GATE] = Template(
+            name=GATE, suspend=models.SuspendTemplate(duration="0"), synchronization=locks["lock"]
+        )
+        entry.steps.insert(0, models.ParallelSteps(root=[WorkflowStep(name=GATE, template=GATE)]))
+    spec.templates = list(templates.values())
+
+
+_Call = WorkflowStep | models.DAGTask
+
+
+def _calls(template: Template) -> list[_Call]:
+    steps = [step for group in template.steps or [] for step in group.root]
+    return [*steps, *(template.dag.tasks if template.dag else [])]
+
+
+def _reached(templates: Mapping[str, Template], template: Template) -> list[Template]:
+    """Return a template and all that it calls, directly or indirectly."""
+    found = [template]
+    for each in found:
+        called = dict.fromkeys(call.template for call in _calls(each))
+        found += [templates[name] for name in called if name in templates and templates[name] not in found]
+    return found
+
+
+def _suspends(templates: Mapping[str, Template], template: Template) -> bool:
+    return any(each.suspend for each in _reached(templates, template))
+
+
+def _work(templates: Mapping[str, Template], parent: Template) -> Iterator[_Call]:
+    """Yield the steps of `parent` that do the work: all but those that suspend, and the short checks around those."""
+    for call in _calls(parent):
+        called = templates.get(call.template or "")
+        if called is None or _suspends(templates, called):
+            continue
+        is_check = called.timeout and called.container and called.container.command == ["step", called.name]
+        if not (is_check and _suspends(templates, parent)):
+            yield call
+
+
+def _wrap(parent: Template, call: _Call, kind: str, lock: Synchronization) -> Template:
+    """Redirect a step to a new template that runs it under a lock, and return that template.
+
+    The lock is not put on the step's own template, because Argo would count the wait against its timeout.
+    """
+    parameters = [each.name for each in (call.arguments and call.arguments.parameters) or []]
+    artifacts = [each.name for each in (call.arguments and call.arguments.artifacts) or []]
+    inner = WorkflowStep(name=call.name, template=call.template, arguments=_arguments("inputs", parameters, artifacts))
+    inputs = models.Inputs(
+        parameters=[models.Parameter(name=each) for each in parameters] or None,
+        artifacts=[models.Artifact(name=each, optional=True) for each in artifacts] or None,
+    )
+    call.template = f"{parent.name}-{call.name}-{kind}"
+    return Template(
+        name=call.template,
+        inputs=inputs if inner.arguments else None,
+        outputs=_used_outputs(parent, call.name),
+        steps=[models.ParallelSteps(root=[inner])],
+        synchronization=lock,
+    )
+
+
+def _arguments(scope: str, parameters: Sequence[str], artifacts: Sequence[str] = ()) -> models.Arguments | None:
+    values = [models.Parameter(name=each, value=f"{{{{{scope}.parameters.{each}}}}}") for each in parameters]
+    files = [_artifact(each, scope) for each in artifacts]
+    return models.Arguments(parameters=values or None, artifacts=files or None) if values or files else None
+
+
+def _artifact(name: str, scope: str) -> models.Artifact:
+    return models.Artifact.model_validate({"name": name, "from": f"{{{{{scope}.artifacts.{name}}}}}", "optional": True})
+
+
+def _used_outputs(parent: Template, step: str) -> models.Outputs | None:
+    """Return outputs that pass on those of `step` that `parent` reads."""
+    scope = f"steps.{step}.outputs"
+    # Brackets and quotes are allowed, because an expression needs them for a name that contains a hyphen.
+    pattern = rf"(?:steps|tasks)\W+{step}\W+outputs\W+(parameters|artifacts)(?:[.\['\"\\]+([\w-]+))?"
+    used = sorted(set(re.findall(pattern, parent.model_dump_json())))
+    parameters = [
+        models.Parameter(name=name, value_from=models.ValueFrom(parameter=f"{{{{{scope}.parameters.{name}}}}}"))
+        for kind, name in used
+        if kind == "parameters"
+    ]
+    artifacts = [_artifact(name, scope) for kind, name in used if kind == "artifacts"]
+    return models.Outputs(parameters=parameters or None, artifacts=artifacts or None) if used else None
