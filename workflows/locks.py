@@ -68,9 +68,9 @@ def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
         spec.entrypoint = entry.name
         templates[str(entry.name)] = entry
     for parent in suspending or [entry]:
-        for step in list(_work(templates, parent)):
+        for call in list(_work(templates, parent)):
             for kind, lock in reversed(locks.items()):
-                wrapper = _wrap(parent, step, kind, lock)
+                wrapper = _wrap(parent, call, kind, lock)
                 templates[str(wrapper.name)] = wrapper
     if len(locks) > 1 and entry.steps:
         # Wait for running repairs first, so that the run does not occupy a slot meanwhile or fail its preflight.
@@ -93,7 +93,7 @@ def _reached(templates: Mapping[str, Template], template: Template) -> list[Temp
     """Return a template and all that it calls, directly or indirectly."""
     found = [template]
     for each in found:
-        called = dict.fromkeys(call.template for call in _calls(each))
+        called = dict.fromkeys(call.template or "" for call in _calls(each))
         found += [templates[name] for name in called if name in templates and templates[name] not in found]
     return found
 
@@ -129,7 +129,7 @@ def _wrap(parent: Template, call: _Call, kind: str, lock: Synchronization) -> Te
     return Template(
         name=call.template,
         inputs=inputs if inner.arguments else None,
-        outputs=_used_outputs(parent, call.name),
+        outputs=_used_outputs(parent, str(call.name)),
         steps=[models.ParallelSteps(root=[inner])],
         synchronization=lock,
     )

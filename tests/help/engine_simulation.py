@@ -38,7 +38,10 @@ class World:
     def __init__(self, *manifests: str, limits: Mapping[str, int] | None = None) -> None:
         self.now = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
         self.manifests = [item for text in manifests for item in yaml.load_all(text, yaml.CSafeLoader)]
-        self.limits = limits or {}
+        self.limits: Mapping[str, int] = {
+            "tiphys/ConfigMap/tiphys-settings/max-concurrent-dry-runs": 100,
+            **(limits or {}),
+        }
         self.granted: list[str] = []
         self.locks = Locks(self._limit, self.granted.append)
 

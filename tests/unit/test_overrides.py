@@ -33,9 +33,7 @@ def manifests(kind):
 
 def play(template, ends, defaults=None, **values):
     """Run a template with the controller's `templateDefaults`. `ends` maps each step name to its pods' result."""
-    world = World(
-        limits={f"tiphys/ConfigMap/tiphys-settings/max-concurrent-{each}": 4 for each in ("runs", "dry-runs")}
-    )
+    world = World(limits={"tiphys/ConfigMap/tiphys-settings/max-concurrent-runs": 4})
     world.manifests = list(manifests("WorkflowTemplate").values())
     parameters = [{"name": name, "value": value} for name, value in {"cluster": "demo", **values}.items()]
     spec = {"workflowTemplateRef": {"name": template}, "arguments": {"parameters": parameters}}

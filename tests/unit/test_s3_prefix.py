@@ -51,7 +51,7 @@ def test_mysqlbackup_writes_under_the_prefix():
 def test_report_key_has_the_same_prefix_as_the_steps(typed):
     data = {} if typed is None else {"s3-prefix": typed}
     config_map = json.dumps({"kind": "ConfigMap", "metadata": {"name": "tiphys-settings"}, "data": data})
-    limits = {"tiphys/ConfigMap/tiphys-settings/max-concurrent-dry-runs": 1}
+    limits = {"tiphys/ConfigMap/tiphys-settings/max-concurrent-runs": 1}
     world = World(json.dumps(prune_backups.build().to_dict()), config_map, limits=limits)
     arguments = {"parameters": [{"name": "cluster", "value": "demo"}]}
     play = Play(world, {"spec": {"workflowTemplateRef": {"name": "prune-backups"}, "arguments": arguments}}).go()
