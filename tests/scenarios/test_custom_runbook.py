@@ -55,7 +55,7 @@ def paint(namespace: str, cluster: str, workflow: str, seconds: int) -> None:
     kube = api.connect_kube(namespace)
     with api.hold_lock(kube, cluster, workflow, RUNBOOK.name, state={"colour": None}):
         kube.label("innodbclusters", cluster, {"colour": "red"})
-        list(api.poll(seconds))
+        list(api.poll(seconds, 1))
         raise api.StepError("out of paint")
 
 if __name__ == "__main__":
