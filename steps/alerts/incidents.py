@@ -21,6 +21,7 @@ from steps.kube.pods import name_of
 from steps.kube.retry import retry_on_conflict
 from steps.kube.workflows import instance_labels
 from steps.log import log
+from steps.runbook import priority_of
 from steps.schedules.start_for_clusters import CLUSTER_LABEL, TEMPLATE_LABEL, TRIGGER_LABEL, TTL
 
 REPORT = "incident-report"
@@ -147,6 +148,7 @@ def _workflow(template: Object, request: Request, predecessor: str) -> Object:
         "metadata": {"name": f"{request.runbook}-{cluster}"[:54].rstrip("-.") + f"-{suffix}", "labels": labels},
         "spec": {
             "workflowTemplateRef": {"name": request.runbook},
+            **priority_of(request.runbook),
             "arguments": {"parameters": [{"name": key, "value": value} for key, value in sorted(values.items())]},
             "ttlStrategy": dict(TTL),
         },

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from steps.runbook import priority_of
 from tiphys.runs.suggest import did_you_mean
 
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ def workflow(
         "metadata": {**meta, "labels": dict(labels or {})},
         "spec": {
             "workflowTemplateRef": {"name": template},
+            **priority_of(template),
             "arguments": {"parameters": [{"name": key, "value": value} for key, value in values.items()]},
         },
     }

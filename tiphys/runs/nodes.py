@@ -65,9 +65,14 @@ def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
     def add(parents: set[str], depth: int) -> None:
         for node in shown:
             if (node.get("boundaryID") or "") in parents and node["id"] not in parents:
-                steps.append(_row(workflow, nodes, node, depth, now))
+                # A template that only takes a lock has a row only until its step starts.
+                name, template = node.get("displayName"), str(node.get("templateName"))
+                is_lock = template == "wait-for-repairs" or template.endswith((f"-{name}-slot", f"-{name}-lock"))
+                is_hidden = is_lock and bool(node.get("children") or node.get("phase") == "Succeeded")
+                if not is_hidden:
+                    steps.append(_row(workflow, nodes, node, depth, now))
                 # Retry attempts have no rows, so the children of an attempt are listed directly under the retried step.
-                add({node["id"], *attempts.intersection(node.get("children") or [])}, depth + 1)
+                add({node["id"], *attempts.intersection(node.get("children") or [])}, depth + (not is_hidden))
 
     add({""}, 0)
     return steps

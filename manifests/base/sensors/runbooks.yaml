@@ -1731,6 +1731,7 @@ spec:
                     - name: skip-gtid
                     - name: backup
                     - name: dry-run
+                priority: 10
                 workflowTemplateRef:
                   name: recover-table
     - atLeastOnce: true
@@ -2383,6 +2384,7 @@ spec:
                     - name: transaction-seconds
                     - name: timeout-seconds
                     - name: dry-run
+                priority: 10
                 workflowTemplateRef:
                   name: switch-primary
     - atLeastOnce: true

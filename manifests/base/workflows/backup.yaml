@@ -133,10 +133,6 @@ spec:
   synchronization:
     mutexes:
       - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
   templates:
     - metadata:
         annotations:
@@ -358,6 +354,11 @@ spec:
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: max-concurrent-runs
       timeout: "87600h"
     - metadata:
         annotations:

@@ -70,7 +70,7 @@ spec:
         value: "600"
   artifactGC:
     strategy: Never
-  entrypoint: deploy-cluster
+  entrypoint: deploy-cluster-run
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -115,10 +115,6 @@ spec:
   synchronization:
     mutexes:
       - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
   templates:
     - metadata:
         annotations:
@@ -248,6 +244,150 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
+    - name: deploy-cluster-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+        - - name: deploy-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: version
+                  value: '{{workflow.parameters.version}}'
+                - name: mycnf
+                  value: '{{workflow.parameters.mycnf}}'
+                - name: storage
+                  value: '{{workflow.parameters.storage}}'
+                - name: environment
+                  value: '{{workflow.parameters.environment}}'
+                - name: drills
+                  value: '{{workflow.parameters.drills}}'
+                - name: backups
+                  value: '{{workflow.parameters.backups}}'
+                - name: binlogs
+                  value: '{{workflow.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+            template: deploy-cluster-run-deploy-cluster-slot
+    - name: deploy-cluster-run-deploy-cluster-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: version
+          - name: mycnf
+          - name: storage
+          - name: environment
+          - name: drills
+          - name: backups
+          - name: binlogs
+          - name: timeout-seconds
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: deploy-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: backups
+                  value: '{{inputs.parameters.backups}}'
+                - name: binlogs
+                  value: '{{inputs.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+            template: deploy-cluster
+      synchronization:
+        mutexes:
+          - name: change-{{workflow.parameters.cluster}}
+    - name: deploy-cluster-run-deploy-cluster-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: version
+          - name: mycnf
+          - name: storage
+          - name: environment
+          - name: drills
+          - name: backups
+          - name: binlogs
+          - name: timeout-seconds
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: deploy-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: backups
+                  value: '{{inputs.parameters.backups}}'
+                - name: binlogs
+                  value: '{{inputs.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+            template: deploy-cluster-run-deploy-cluster-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: max-concurrent-runs
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+      synchronization:
+        mutexes:
+          - name: change-{{workflow.parameters.cluster}}
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

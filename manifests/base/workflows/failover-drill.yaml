@@ -210,11 +210,7 @@ spec:
   serviceAccountName: tiphys-runbooks
   synchronization:
     mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -1169,6 +1165,17 @@ spec:
                 - name: keep-ledger
                   value: '{{workflow.parameters.keep-ledger}}'
             template: drill-report
+          - name: release-lock
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: '{{workflow.parameters.keep-ledger}}'
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
     - name: afterwards
       steps:
         - - name: drill-undo
@@ -1212,6 +1219,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
         - - name: drill-preflight
             arguments:
               parameters:
@@ -1234,8 +1243,42 @@ spec:
             template: approval
             when: '{{steps.drill-preflight.outputs.parameters.needs-approval}} == true'
         - - name: drill
-            template: drill
+            template: failover-drill-drill-slot
             when: '{{steps.drill-preflight.outputs.parameters.go}} == true'
+    - name: failover-drill-drill-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: drill
+            template: drill
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: failover-drill-drill-slot
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: drill
+            template: failover-drill-drill-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

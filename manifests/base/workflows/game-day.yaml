@@ -163,7 +163,7 @@ spec:
   serviceAccountName: tiphys-game-days
   synchronization:
     mutexes:
-      - name: game-day-{{workflow.parameters.cluster}}
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-game-day-'' : ''game-day-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:

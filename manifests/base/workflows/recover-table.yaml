@@ -93,11 +93,7 @@ spec:
   serviceAccountName: tiphys-verifications
   synchronization:
     mutexes:
-      - name: recover-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-recover-'' : ''recover-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:

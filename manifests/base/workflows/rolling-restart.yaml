@@ -65,7 +65,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: rolling-restart
+  entrypoint: rolling-restart-run
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -136,11 +136,7 @@ spec:
   serviceAccountName: tiphys-runbooks
   synchronization:
     mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -344,6 +340,134 @@ spec:
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
+    - name: rolling-restart-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+        - - name: rolling-restart
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: method
+                  value: '{{workflow.parameters.method}}'
+                - name: since
+                  value: '{{workflow.parameters.since}}'
+                - name: member-timeout-seconds
+                  value: '{{workflow.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{workflow.parameters.measure}}'
+                - name: app-url
+                  value: '{{workflow.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{workflow.parameters.app-verify-tls}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+            template: rolling-restart-run-rolling-restart-slot
+    - name: rolling-restart-run-rolling-restart-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: method
+          - name: since
+          - name: member-timeout-seconds
+          - name: measure
+          - name: app-url
+          - name: app-verify-tls
+          - name: allow-outage
+          - name: dry-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: rolling-restart
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: method
+                  value: '{{inputs.parameters.method}}'
+                - name: since
+                  value: '{{inputs.parameters.since}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: rolling-restart
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: rolling-restart-run-rolling-restart-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: method
+          - name: since
+          - name: member-timeout-seconds
+          - name: measure
+          - name: app-url
+          - name: app-verify-tls
+          - name: allow-outage
+          - name: dry-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: rolling-restart
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: method
+                  value: '{{inputs.parameters.method}}'
+                - name: since
+                  value: '{{inputs.parameters.since}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: app-url
+                  value: '{{inputs.parameters.app-url}}'
+                - name: app-verify-tls
+                  value: '{{inputs.parameters.app-verify-tls}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: rolling-restart-run-rolling-restart-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

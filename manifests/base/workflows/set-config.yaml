@@ -44,7 +44,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: set-config
+  entrypoint: set-config-run
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -85,11 +85,7 @@ spec:
   serviceAccountName: tiphys-config
   synchronization:
     mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -267,6 +263,102 @@ spec:
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
+    - name: set-config-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+        - - name: set-config
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: settings
+                  value: '{{workflow.parameters.settings}}'
+                - name: member-timeout-seconds
+                  value: '{{workflow.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+            template: set-config-run-set-config-slot
+    - name: set-config-run-set-config-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: settings
+          - name: member-timeout-seconds
+          - name: allow-outage
+          - name: dry-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: set-config
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: settings
+                  value: '{{inputs.parameters.settings}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: set-config
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: set-config-run-set-config-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: settings
+          - name: member-timeout-seconds
+          - name: allow-outage
+          - name: dry-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: set-config
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: settings
+                  value: '{{inputs.parameters.settings}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: set-config-run-set-config-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

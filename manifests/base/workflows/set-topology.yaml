@@ -195,9 +195,6 @@ spec:
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
         retryPolicy: Always
-      synchronization:
-        mutexes:
-          - name: cluster-{{workflow.parameters.cluster}}
       timeout: "87600h"
     - metadata:
         annotations:
@@ -259,7 +256,7 @@ spec:
         retryPolicy: Always
       synchronization:
         mutexes:
-          - name: cluster-{{workflow.parameters.cluster}}
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
       timeout: "10m"
     - name: lifetime
       inputs:
@@ -306,7 +303,7 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: set-topology
+            template: topology-set-topology-lock
         - - name: lifetime
             arguments:
               parameters:
@@ -314,6 +311,52 @@ spec:
                   value: '{{steps.set-topology.outputs.parameters.wait}}'
             template: lifetime
             when: '{{steps.set-topology.outputs.parameters.goes-back}} == true'
+    - name: topology-set-topology-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: mode
+          - name: primary
+          - name: lifetime
+          - name: accept
+          - name: timeout-seconds
+          - name: dry-run
+      outputs:
+        parameters:
+          - name: goes-back
+            valueFrom:
+              parameter: '{{steps.set-topology.outputs.parameters.goes-back}}'
+          - name: wait
+            valueFrom:
+              parameter: '{{steps.set-topology.outputs.parameters.wait}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: set-topology
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: mode
+                  value: '{{inputs.parameters.mode}}'
+                - name: primary
+                  value: '{{inputs.parameters.primary}}'
+                - name: lifetime
+                  value: '{{inputs.parameters.lifetime}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: set-topology
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

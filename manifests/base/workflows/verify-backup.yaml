@@ -179,10 +179,6 @@ spec:
   synchronization:
     mutexes:
       - name: verify-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
   templates:
     - metadata:
         annotations:
@@ -1840,6 +1836,11 @@ spec:
             when: '{{steps.verify-prepare.outputs.parameters.full}} == true && {{steps.verify-objects.outputs.parameters.sound}} == true'
         - - name: verify-report
             template: verify-report
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: max-concurrent-runs
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -1732,6 +1732,7 @@ spec:
                     - name: skip-gtid
                     - name: backup
                     - name: dry-run
+                priority: 10
                 workflowTemplateRef:
                   name: recover-table
     - atLeastOnce: true
@@ -2384,6 +2385,7 @@ spec:
                     - name: transaction-seconds
                     - name: timeout-seconds
                     - name: dry-run
+                priority: 10
                 workflowTemplateRef:
                   name: switch-primary
     - atLeastOnce: true

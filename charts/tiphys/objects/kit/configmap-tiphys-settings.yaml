@@ -8,6 +8,7 @@ metadata:
     workflows.argoproj.io/configmap-type: Parameter
   namespace: '@NAMESPACE@'
 data:
+  max-concurrent-dry-runs: "100"
   max-concurrent-runs: "4"
   s3-checksum: crc32
   s3-kms-key-id: ''

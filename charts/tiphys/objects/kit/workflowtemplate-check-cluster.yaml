@@ -200,11 +200,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   serviceAccountName: tiphys-runbooks
-  synchronization:
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
   templates:
     - metadata:
         annotations:

@@ -41,7 +41,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: load-sample-data
+  entrypoint: load-sample-data-run
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -86,10 +86,6 @@ spec:
   synchronization:
     mutexes:
       - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
   templates:
     - metadata:
         annotations:
@@ -197,6 +193,110 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
+    - name: load-sample-data-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+        - - name: load-sample-data
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: rows
+                  value: '{{workflow.parameters.rows}}'
+                - name: schema
+                  value: '{{workflow.parameters.schema}}'
+                - name: seed
+                  value: '{{workflow.parameters.seed}}'
+                - name: parallel
+                  value: '{{workflow.parameters.parallel}}'
+                - name: replace
+                  value: '{{workflow.parameters.replace}}'
+            template: load-sample-data-run-load-sample-data-slot
+    - name: load-sample-data-run-load-sample-data-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: rows
+          - name: schema
+          - name: seed
+          - name: parallel
+          - name: replace
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: load-sample-data
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: rows
+                  value: '{{inputs.parameters.rows}}'
+                - name: schema
+                  value: '{{inputs.parameters.schema}}'
+                - name: seed
+                  value: '{{inputs.parameters.seed}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+            template: load-sample-data
+      synchronization:
+        mutexes:
+          - name: change-{{workflow.parameters.cluster}}
+    - name: load-sample-data-run-load-sample-data-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: rows
+          - name: schema
+          - name: seed
+          - name: parallel
+          - name: replace
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: load-sample-data
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: rows
+                  value: '{{inputs.parameters.rows}}'
+                - name: schema
+                  value: '{{inputs.parameters.schema}}'
+                - name: seed
+                  value: '{{inputs.parameters.seed}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+            template: load-sample-data-run-load-sample-data-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: max-concurrent-runs
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+      synchronization:
+        mutexes:
+          - name: change-{{workflow.parameters.cluster}}
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

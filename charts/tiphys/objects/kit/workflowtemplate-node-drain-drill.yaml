@@ -242,11 +242,7 @@ spec:
   serviceAccountName: tiphys-drains
   synchronization:
     mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -1248,6 +1244,17 @@ spec:
                 - name: keep-ledger
                   value: '{{workflow.parameters.keep-ledger}}'
             template: drill-report
+          - name: release-lock
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: keep-ledger
+                  value: '{{workflow.parameters.keep-ledger}}'
+            continueOn:
+              error: true
+              failed: true
+            template: drill-undo
     - name: afterwards
       steps:
         - - name: drill-undo
@@ -1291,6 +1298,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
         - - name: drain-preflight
             arguments:
               parameters:
@@ -1327,8 +1336,56 @@ spec:
               parameters:
                 - name: node
                   value: '{{steps.drain-preflight.outputs.parameters.node}}'
-            template: drill
+            template: node-drain-drill-drill-slot
             when: '{{steps.drain-preflight.outputs.parameters.go}} == true'
+    - name: node-drain-drill-drill-lock
+      inputs:
+        parameters:
+          - name: node
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: drill
+            arguments:
+              parameters:
+                - name: node
+                  value: '{{inputs.parameters.node}}'
+            template: drill
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: node-drain-drill-drill-slot
+      inputs:
+        parameters:
+          - name: node
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: drill
+            arguments:
+              parameters:
+                - name: node
+                  value: '{{inputs.parameters.node}}'
+            template: node-drain-drill-drill-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -100,11 +100,7 @@ spec:
   serviceAccountName: tiphys-backups
   synchronization:
     mutexes:
-      - name: prune-backups-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? workflow.name + ''-dry-prune-backups-'' : ''prune-backups-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -320,6 +316,11 @@ spec:
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
         retryPolicy: Always
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1'', ''''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
       timeout: "87600h"
     - name: tiphys-notify-hook
       retryStrategy:

@@ -221,7 +221,7 @@ spec:
         expression: asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'
         limit: "3"
         retryPolicy: Always
-      timeout: "5m"
+      timeout: "3900s"
     - name: tiphys-notify-hook
       retryStrategy:
         backoff:

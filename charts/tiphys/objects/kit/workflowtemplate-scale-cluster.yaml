@@ -50,7 +50,7 @@ spec:
         value: "900"
   artifactGC:
     strategy: Never
-  entrypoint: scale-cluster
+  entrypoint: scale-cluster-run
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -91,11 +91,7 @@ spec:
   serviceAccountName: tiphys-runbooks
   synchronization:
     mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-cluster-'' : ''cluster-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:
@@ -293,6 +289,118 @@ spec:
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
+    - name: scale-cluster-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
+        - - name: scale-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{workflow.parameters.cluster}}'
+                - name: servers
+                  value: '{{workflow.parameters.servers}}'
+                - name: routers
+                  value: '{{workflow.parameters.routers}}'
+                - name: delete-claims
+                  value: '{{workflow.parameters.delete-claims}}'
+                - name: allow-outage
+                  value: '{{workflow.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{workflow.parameters.dry-run}}'
+                - name: timeout-seconds
+                  value: '{{workflow.parameters.timeout-seconds}}'
+            template: scale-cluster-run-scale-cluster-slot
+    - name: scale-cluster-run-scale-cluster-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: delete-claims
+          - name: allow-outage
+          - name: dry-run
+          - name: timeout-seconds
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: scale-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: delete-claims
+                  value: '{{inputs.parameters.delete-claims}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+            template: scale-cluster
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: scale-cluster-run-scale-cluster-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: delete-claims
+          - name: allow-outage
+          - name: dry-run
+          - name: timeout-seconds
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: scale-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: delete-claims
+                  value: '{{inputs.parameters.delete-claims}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+            template: scale-cluster-run-scale-cluster-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: wait-for-repairs
+      suspend:
+        duration: "0"
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
     - metadata:
         annotations:
           cluster-autoscaler.kubernetes.io/safe-to-evict: "false"

@@ -126,11 +126,7 @@ spec:
   serviceAccountName: tiphys-runbooks
   synchronization:
     mutexes:
-      - name: cluster-{{workflow.parameters.cluster}}
-    semaphores:
-      - configMapKeyRef:
-          name: tiphys-settings
-          key: max-concurrent-runs
+      - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
   templates:
     - metadata:
         annotations:

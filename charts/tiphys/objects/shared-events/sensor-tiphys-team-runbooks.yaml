@@ -1753,6 +1753,7 @@ spec:
                     - name: skip-gtid
                     - name: backup
                     - name: dry-run
+                priority: 10
                 workflowTemplateRef:
                   name: recover-table
     - atLeastOnce: true
@@ -2417,6 +2418,7 @@ spec:
                     - name: transaction-seconds
                     - name: timeout-seconds
                     - name: dry-run
+                priority: 10
                 workflowTemplateRef:
                   name: switch-primary
     - atLeastOnce: true

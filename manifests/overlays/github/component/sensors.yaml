@@ -1748,6 +1748,7 @@ spec:
                     - name: skip-gtid
                     - name: backup
                     - name: dry-run
+                priority: 10
                 workflowTemplateRef:
                   name: recover-table
     - atLeastOnce: true
@@ -2400,6 +2401,7 @@ spec:
                     - name: transaction-seconds
                     - name: timeout-seconds
                     - name: dry-run
+                priority: 10
                 workflowTemplateRef:
                   name: switch-primary
     - atLeastOnce: true
