@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -121,7 +121,7 @@ class Rules:
         later = {other.key("failed") for other in failures if other.finished > at}
         if run.key("failed") in later and not has_findings:
             return
-        has_recovered = self._recover(run, at)
+        has_recovered = self._recover(run, at, later)
         if run.template == INCIDENT_TEMPLATE and run.labels.get(TRIGGER_LABEL) in INCIDENT_TRIGGERS:
             message = self.wording.incident(run)
             self._tell(self._occurred(message.key, run.cluster, at), message)
@@ -146,13 +146,17 @@ class Rules:
             condition.causes = causes
             self._tell(condition, message)
 
-    def _recover(self, run: Run, at: str) -> bool:
-        condition = self.state.conditions.get(run.key("failed"))
-        if condition is None or condition.last > at:
-            return False
-        del self.state.conditions[run.key("failed")]
-        self.messages.append(self.wording.recovery(run, condition.count, condition.since))
-        return True
+    def _recover(self, run: Run, at: str, failing: Collection[str] = ()) -> bool:
+        """Resolve earlier failures, except for the keys in `failing`. A scheduled run also resolves manual ones."""
+        has_recovered = False
+        for key in (run.key("failed"), run.manual_key("failed")):
+            condition = self.state.conditions.get(key)
+            if condition is not None and condition.last <= at and key not in failing:
+                del self.state.conditions[key]
+                message = self.wording.recovery(run, condition.count, condition.since)
+                self.messages.append(replace(message, key=key, silent=has_recovered))
+                has_recovered = True
+        return has_recovered
 
     def _findings(self, run: Run, at: str) -> bool:
         """Report changes in the critical findings of a health check, and return whether there are critical findings."""

@@ -132,8 +132,13 @@ class Run:
     def key(self, kind: str) -> str:
         """Return the key that identifies a problem in the notification state.
 
-        Runs with the same `subject` and cluster get the same key.
+        Runs with the same `subject` and cluster get the same key. Scheduled runs have a separate key, because a manual
+        run has its own parameters and must neither hide nor resolve their problems.
         """
+        return self.manual_key(kind) + ("/scheduled" if self.is_scheduled else "")
+
+    def manual_key(self, kind: str) -> str:
+        """Return the key of a manual run with the same `subject` and cluster. Older releases used it for all runs."""
         return "/".join(filter(None, [kind, valid_name(self.cluster), "-".join(re.findall(r"[\w.]+", self.subject))]))
 
     @cached_property

@@ -1,0 +1,53 @@
+"""A manual run never hides or resolves the failure of a scheduled one."""
+
+import json
+from datetime import timedelta
+from typing import Any
+
+from notify_help import START, workflow
+
+from steps.notify.message import PROBLEM, RECOVERY
+from steps.notify.rules import Rules
+from steps.notify.run import Run
+from steps.notify.settings import Settings
+from steps.notify.state import State, load, stamp
+
+SCHEDULED = {"tiphys.dev/trigger": "schedule"}
+MANUAL_KEY, SCHEDULED_KEY = "failed/demo/backup", "failed/demo/backup/scheduled"
+
+
+def sweep(state: State, minute: int, *workflows: dict[str, Any]) -> list[tuple[str, str, bool]]:
+    rules = Rules(state, Settings(), "tiphys", START + timedelta(minutes=minute + 1))
+    rules.sweep([Run(each) for each in workflows])
+    return [(message.level, message.key, message.silent) for message in rules.messages]
+
+
+def test_manual_failure_does_not_hide_a_scheduled_one() -> None:
+    state = State()
+    assert sweep(state, 0, workflow("manual", "Failed", 0)) == [(PROBLEM, MANUAL_KEY, False)]
+    assert sweep(state, 5, workflow("nightly", "Failed", 5, labels=SCHEDULED)) == [(PROBLEM, SCHEDULED_KEY, False)]
+    assert sweep(state, 9, workflow("next", "Succeeded", 9, labels=SCHEDULED)) == [
+        (RECOVERY, SCHEDULED_KEY, False),
+        (RECOVERY, MANUAL_KEY, True),
+    ]
+
+
+def test_manual_success_does_not_resolve_a_scheduled_failure() -> None:
+    state = State()
+    sweep(state, 0, workflow("nightly", "Failed", 0, labels=SCHEDULED))
+    assert sweep(state, 60, workflow("manual", "Succeeded", 60)) == []
+    assert list(state.conditions) == [SCHEDULED_KEY]
+
+
+def test_later_manual_failure_does_not_delay_a_scheduled_recovery() -> None:
+    state = State()
+    sweep(state, 0, workflow("nightly", "Failed", 0, labels=SCHEDULED))
+    later = [workflow("next", "Succeeded", 5, labels=SCHEDULED), workflow("manual", "Failed", 8)]
+    assert sweep(state, 10, *later) == [(RECOVERY, SCHEDULED_KEY, False), (PROBLEM, MANUAL_KEY, False)]
+
+
+def test_scheduled_success_resolves_a_failure_that_an_older_release_stored() -> None:
+    at = stamp(START)
+    condition = {"cluster": "demo", "since": at, "last": at, "told": at, "count": 1, "causes": ["0"]}
+    state = load(json.dumps({"since": at, "seen": {}, "conditions": {MANUAL_KEY: condition}, "queue": []}))
+    assert sweep(state, 9, workflow("next", "Succeeded", 9, labels=SCHEDULED)) == [(RECOVERY, MANUAL_KEY, False)]
