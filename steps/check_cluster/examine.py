@@ -10,7 +10,7 @@ from steps.health.accounts import check_accounts
 from steps.health.backup_limit import read_backup_limit
 from steps.health.backup_status import backup_status
 from steps.health.binlogs import read_archiving
-from steps.health.declared import judge_declaration
+from steps.health.declared import judge_declaration, suggest_protection
 from steps.health.finding import Finding, health
 from steps.health.judge import Inspection, judge_all
 from steps.health.read_facts import REGISTRATION_SECONDS, read_facts_of_snapshot
@@ -73,7 +73,7 @@ def inspect_cluster(kube: Kube, cluster: str, backups: Catalog | str, *, timeout
         protection=backup_status(resource, backups, read_backup_limit(kube)),
         archiving=read_archiving(resource, backups),
         comparison=compare_members(snapshot.topology, credentials),
-        declaration=judge_declaration(declarations, snapshot.cluster),
+        declaration=[*judge_declaration(declarations, snapshot.cluster), *suggest_protection(resource)],
         accounts=check_accounts(kube, snapshot.topology, credentials, timeout),
     )
 

@@ -11,6 +11,7 @@ from steps.faults.fault import Fault, FaultContext
 from steps.kube.client import Kube
 from steps.kube.declared import read_declarations
 from steps.kube.kubectl import kubectl
+from steps.kube.production import is_production
 from steps.locks.cluster_lock import ClusterLock, locked_message, read
 from steps.mysql.cluster_set import ClusterSet
 from steps.mysql.connection import root_credentials
@@ -53,7 +54,7 @@ class DrillFacts:
     @property
     def production(self) -> bool:
         """Whether this is a production cluster, on which drills require approval."""
-        return self.labels.get(ENVIRONMENT_LABEL) == "production"
+        return is_production(self.labels)
 
 
 def is_switched_off(drills: str | None) -> bool:

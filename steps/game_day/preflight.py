@@ -28,17 +28,12 @@ def game_day_preflight(
     namespace: str, cluster: str, workflow: str, drills: str, allow_outage: bool, dry_run: bool
 ) -> GameDayPreflightOutputs:
     """Check the list of drills and the cluster, and show the plan. A dry run ends after this step."""
-    from steps.drills.guards import (
-        ALLOWED_LABEL,
-        ENVIRONMENT_LABEL,
-        is_switched_off,
-        kill_switch_message,
-        read_kill_switch,
-    )
+    from steps.drills.guards import ALLOWED_LABEL, is_switched_off, kill_switch_message, read_kill_switch
     from steps.game_day import plan
     from steps.game_day.steady_state import check_steady_state
     from steps.kube.client import connect
     from steps.kube.declared import read_declarations
+    from steps.kube.production import is_production
     from steps.report.verdict import count
 
     entries = plan.read(drills, allow_outage=allow_outage)
@@ -63,7 +58,7 @@ def game_day_preflight(
     reasons += [f"{reason}: run check-cluster" for reason in status.lacking]
     if reasons:
         raise Refused.because(reasons)
-    production = labels.get(ENVIRONMENT_LABEL) == "production"
+    production = is_production(labels)
     drill_list = ", ".join(f"{number}. {entry.label}" for number, entry in enumerate(entries, 1))
     opening = "Dry run, nothing was changed. This game day would run" if dry_run else "This game day runs"
     approval = " A single approval at the start covers all drills." if production else ""

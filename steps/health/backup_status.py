@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 from steps.errors import StepError
 from steps.health.backup_limit import BACKUP_DUE_HOURS
 from steps.health.finding import CRITICAL, OK, WARNING, Finding
-from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, ENVIRONMENT_LABEL
+from steps.kube.production import is_production
+from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
 
 if TYPE_CHECKING:
     from steps.dumps.catalog import Catalog
@@ -94,7 +95,7 @@ def backup_status(cluster: Object, catalog: Catalog | str, limit: timedelta = BA
     now = datetime.now(UTC) if isinstance(catalog, str) else catalog.at
     created = str(meta.get("creationTimestamp") or "")
     age = now - datetime.fromisoformat(created) if created else timedelta(0)
-    backups, production = labels.get(BACKUPS_LABEL) == "on", labels.get(ENVIRONMENT_LABEL) == "production"
+    backups, production = labels.get(BACKUPS_LABEL) == "on", is_production(labels)
     if isinstance(catalog, str):
         return BackupStatus(backups, production, age, error=catalog, limit=limit, at=now)
     own_backups = catalog.latest(str(meta["name"]), str(meta["namespace"]), physical=True)

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.health.finding import CRITICAL, WARNING, Finding
+from steps.health.finding import CRITICAL, OK, WARNING, Finding
 from steps.kube.client import Object
+from steps.kube.declaration import PROTECTED
 from steps.kube.declared import CONFIG_MAP, Declarations
+from steps.kube.kubectl import kubectl
+from steps.kube.production import is_production
 
 CHECK = "declaration"
 
@@ -25,6 +28,16 @@ def judge_declaration(declarations: Declarations, cluster: Object) -> list[Findi
     advice = f"remove the key from the cluster or from ConfigMap {CONFIG_MAP}, or make the values equal"
     conflicts = declarations.conflicts(cluster)
     return findings + [Finding(CHECK, WARNING, seen, "one of the values is ignored", advice) for seen in conflicts]
+
+
+def suggest_protection(cluster: Object) -> list[Finding]:
+    """Suggest protection for a production cluster that has no such label. The suggestion does not affect its health."""
+    labels = cluster["metadata"].get("labels") or {}
+    if PROTECTED in labels or not is_production(labels):
+        return []
+    command = kubectl(f"label innodbcluster {cluster['metadata']['name']} {PROTECTED}=on")
+    seen = f"most runbooks change this production cluster without approval; to require one, run `{command}`"
+    return [Finding("approvals", OK, seen)]
 
 
 def judge_missing(declarations: Declarations, clusters: Sequence[Object]) -> list[tuple[str, Finding]]:

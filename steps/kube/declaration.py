@@ -9,6 +9,7 @@ from typing import Any
 
 DOMAIN = "tiphys.dev/"
 DRILLS, ENVIRONMENT = f"{DOMAIN}drills", f"{DOMAIN}environment"
+PROTECTED = f"{DOMAIN}protected"
 
 _YES, _NO = ("on", "true", "yes"), ("off", "false", "no")
 _SWITCH = {"on": _YES, "off": _NO}
@@ -17,6 +18,7 @@ LABELS: Mapping[str, Mapping[str, tuple[str, ...]]] = {
     f"{DOMAIN}binlogs": _SWITCH,
     f"{DOMAIN}game-day": _SWITCH,
     f"{DOMAIN}incidents": _SWITCH,
+    PROTECTED: _SWITCH,
     DRILLS: {"allowed": _YES, "forbidden": _NO},
     # Unknown environments are rejected, because a misspelled "production" would silently disable approvals.
     ENVIRONMENT: {"production": ("prod",), "staging": (), "test": (), "development": ("dev",)},
@@ -41,8 +43,24 @@ class Declaration:
     problems: list[str] = field(default_factory=list)
 
 
+def standard_value(label: str, text: str) -> str | None:
+    """Return the value of `label` that `text` spells in any letter case, or None if there is no such value."""
+    spelling = text.strip().lower()
+    return next((value for value, others in LABELS[label].items() if spelling in (value, *others)), None)
+
+
 def parse_declaration(text: str) -> Declaration:
-    """Parse a cluster's entry in the ConfigMap tiphys-clusters. Keys may omit the ``tiphys.dev/`` prefix."""
+    """Parse a cluster's entry in the ConfigMap tiphys-clusters. Keys may omit the ``tiphys.dev/`` prefix.
+
+    An invalid entry that mentions protection turns it on, so that a typing error cannot disable approvals.
+    """
+    declaration = _parse(text)
+    if declaration.problems and ("protect" in text.lower() or f"mean {PROTECTED}?" in " ".join(declaration.problems)):
+        declaration.labels.setdefault(PROTECTED, "on")
+    return declaration
+
+
+def _parse(text: str) -> Declaration:
     import yaml
 
     declaration = Declaration()
@@ -94,8 +112,7 @@ def _add(declaration: Declaration, section: str, key: str, node: Any) -> str:
         if text not in _NULL:
             declaration.annotations[key] = text
         return ""
-    for value, spellings in LABELS[key].items():
-        if text.lower() in (value, *spellings):
-            declaration.labels[key] = value
-            return ""
+    if value := standard_value(key, text):
+        declaration.labels[key] = value
+        return ""
     return f"{key} is {text!r:.60}, expected {' or '.join(LABELS[key])}"

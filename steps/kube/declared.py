@@ -11,8 +11,9 @@ from dataclasses import dataclass, field
 
 from steps.errors import Refused
 from steps.kube.client import Kube, Object
-from steps.kube.declaration import DRILLS, ENVIRONMENT, Declaration, parse_declaration
+from steps.kube.declaration import DRILLS, ENVIRONMENT, PROTECTED, Declaration, parse_declaration, standard_value
 from steps.kube.errors import Forbidden
+from steps.kube.production import is_production, is_protected
 from steps.log import log
 from steps.template_version import is_unversioned_template
 
@@ -39,12 +40,12 @@ class Declarations:
         """Return a copy of a cluster with its declared labels and annotations added.
 
         If the InnoDBCluster and its declaration set the same key, the InnoDBCluster's value takes precedence. As an
-        exception, a declared label that forbids drills or marks the cluster as production always applies.
+        exception, a declared label that forbids drills or marks the cluster as production or protected always applies.
         """
         meta = cluster["metadata"]
         if (entry := self.entries.get(meta["name"])) is None:
             return cluster
-        safer = {key: value for key, value in entry.labels.items() if (key, value) in _SAFER}
+        safer = {key: value for key, value in entry.labels.items() if _is_safer(key, value)}
         labels = {**entry.labels, **(meta.get("labels") or {}), **safer}
         annotations = {**entry.annotations, **(meta.get("annotations") or {})}
         return {**cluster, "metadata": {**meta, "labels": labels, "annotations": annotations}}
@@ -68,6 +69,10 @@ class Declarations:
             return f"ConfigMap {CONFIG_MAP} forbids drills on {name}: set {DRILLS} to allowed there"
         return ""
 
+    def may_protect(self, cluster: Object) -> bool:
+        """Return whether a cluster is protected. Also return True if the ConfigMap tiphys-clusters is unreadable."""
+        return bool(self.error) or is_protected(self.apply(cluster)["metadata"].get("labels"))
+
     def missing(self, clusters: Iterable[Object]) -> list[str]:
         """Return the names of the clusters that are declared in the ConfigMap tiphys-clusters but do not exist.
 
@@ -86,10 +91,12 @@ class Declarations:
             for section, declared in (("labels", entry.labels), ("annotations", entry.annotations))
             for key, value in declared.items()
             if (own := (meta.get(section) or {}).get(key, value)) != value
+            and not (key in (ENVIRONMENT, PROTECTED) and standard_value(key, own) == value)
         ]
 
 
-_SAFER = ((DRILLS, "forbidden"), (ENVIRONMENT, "production"))
+def _is_safer(key: str, value: str) -> bool:
+    return (key, value) == (DRILLS, "forbidden") or is_production({key: value})
 
 
 def read_declarations(kube: Kube, *, foreign: bool = False) -> Declarations:

@@ -10,6 +10,7 @@ import re
 from typing import Any
 
 from steps.kube.client import CLUSTER_LABEL, Object
+from steps.kube.production import is_production
 from steps.mysql.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster
 from steps.mysql.option_file import loose_settings, merge_settings, read, settings_of
 from steps.mysql.source_spec import SourceSpec, lookup, walk
@@ -75,7 +76,8 @@ def copy_of(source: SourceSpec, name: str, request: ClusterRequest, settings: st
         spec["mycnf"] = merge_settings(base, settings_of(settings), loose=loose_settings(settings))
     resource["spec"] = spec
     environment = request.labels.get(ENVIRONMENT_LABEL, source.environment)
-    drills = "forbidden" if "production" in (environment, source.environment) else source.drills
+    production = any(is_production({ENVIRONMENT_LABEL: each}) for each in (environment, source.environment))
+    drills = "forbidden" if production else source.drills
     labels = {ENVIRONMENT_LABEL: environment, DRILLS_LABEL: drills, **request.labels}
     resource["metadata"]["labels"] = {key: value for key, value in labels.items() if value}
     return resource

@@ -11,9 +11,11 @@ from datetime import datetime
 
 from steps.drills.guards import ALLOWED_LABEL, ENVIRONMENT_LABEL
 from steps.kube.client import CLUSTER_LABEL, Object
+from steps.kube.declaration import PROTECTED
 from steps.kube.declared import Declarations
 from steps.kube.drain import REJOIN_SECONDS
 from steps.kube.pods import last_change, name_of, why_not_ready
+from steps.kube.production import is_production, is_protected
 from steps.locks.cluster_lock import read
 
 Key = tuple[str, str]
@@ -77,10 +79,9 @@ def clusters_that_block(
             reason = refusal
         elif labels.get(ALLOWED_LABEL) != "allowed":
             reason = f"that cluster is not labelled {ALLOWED_LABEL}=allowed"
-        elif labels.get(ENVIRONMENT_LABEL) == "production":
-            reason = (
-                f"that cluster is labelled {ENVIRONMENT_LABEL}=production, and its owners have not approved this drill"
-            )
+        elif is_production(labels):
+            label = f"{PROTECTED}=on" if is_protected(labels) else f"{ENVIRONMENT_LABEL}=production"
+            reason = f"that cluster is labelled {label}, and its owners have not approved this drill"
         elif (lock := read(blocking)) is not None:
             reason = f"that cluster is locked by run {lock.workflow!r} ({lock.fault or 'unknown'})"
         else:

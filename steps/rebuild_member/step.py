@@ -12,11 +12,11 @@ from steps.errors import BadParameters, Refused
 from steps.kube import client
 from steps.kube.client import Kube
 from steps.kube.declared import with_declared
+from steps.kube.production import is_production
 from steps.locks.hold import HeldLock, hold_lock
 from steps.log import log
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
 from steps.options import dry_run as dry_run_option
 from steps.options import finding_names
 from steps.options import workflow as workflow_option
@@ -86,7 +86,7 @@ def rebuild_preflight(
         raise Refused.because(reasons, RebuildPreflightOutputs(False, False, "", errant, refusal))
     plan = describe_plan(facts, dry_run=dry_run)
     log("plan-made", plan=plan, dry_run=dry_run)
-    production = (resource["metadata"].get("labels") or {}).get(ENVIRONMENT_LABEL) == "production"
+    production = is_production(resource["metadata"].get("labels"))
     return RebuildPreflightOutputs(not dry_run, production and not dry_run, facts.claim_uid, errant, plan)
 
 

@@ -27,11 +27,11 @@ from steps.dumps.source import S3Source
 from steps.errors import BadParameters, Incomplete, Refused, StepError, Temporary
 from steps.kube import client
 from steps.kube.client import Kube
-from steps.kube.declared import with_declared
+from steps.kube.declared import read_declarations, with_declared
+from steps.kube.production import is_production
 from steps.locks import cluster_lock, journal, multi_primary
 from steps.locks.hold import hold_lock, lock_refusals
 from steps.log import log
-from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
 from steps.options import dry_run as dry_run_option
 from steps.options import workflow as workflow_option
 from steps.parameters import OBJECT_NAME
@@ -71,7 +71,7 @@ replace_option = option(
 @dataclass(frozen=True)
 class RecoverPreflightOutputs:
     go: bool = parameter("Whether the recovery continues. False for a dry run.")
-    needs_approval: bool = parameter("Whether the run replaces tables of a production cluster.")
+    needs_approval: bool = parameter("Whether the run replaces production tables, or the cluster is protected.")
     request: str = parameter("The tables and transactions to recover, encoded for the next step.")
     plan: str = parameter("What the run loads, replays and changes.", is_global=True)
 
@@ -146,8 +146,9 @@ def recover_preflight(
         if not dry_run:
             _hold(bucket, recovery.backup.name, workflow)
     log("plan-made", plan=plan, dry_run=dry_run)
-    production = (resource["metadata"].get("labels") or {}).get(ENVIRONMENT_LABEL) == "production"
-    return RecoverPreflightOutputs(not dry_run, production and replace and not dry_run, request.encode(), plan)
+    production = is_production(resource["metadata"].get("labels"))
+    needs_approval = (production and replace) or read_declarations(kube).may_protect(resource)
+    return RecoverPreflightOutputs(not dry_run, needs_approval and not dry_run, request.encode(), plan)
 
 
 @step(NAME)

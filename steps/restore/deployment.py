@@ -8,8 +8,9 @@ from dataclasses import dataclass, replace
 from steps.dumps.metadata import RestorePlan
 from steps.errors import BadParameters
 from steps.kube.client import Object
+from steps.kube.production import is_production
 from steps.mysql.cluster_copy import lacking, spec_for
-from steps.mysql.innodbcluster import ClusterRequest, my_cnf, new_cluster
+from steps.mysql.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, my_cnf, new_cluster
 from steps.mysql.option_file import settings_of
 from steps.mysql.source_spec import SourceSpec
 from steps.restore.like import earlier_copy, sized_like
@@ -50,7 +51,7 @@ def plain_cluster(
         )
     lacks = lacking(source, new_cluster(cluster, request))
     sentences = [f"{cluster} will lack these parts of {source.name}: {', '.join(lacks)}."] if lacks else []
-    if source.environment == "production":
+    if is_production({ENVIRONMENT_LABEL: source.environment}):
         sentences.append(f"{source.name} is a production cluster, but by default {cluster} allows drills.")
     warning = " ".join([*sentences, f"Set like=backup to reproduce {source.name}."]) if sentences else ""
     return Deployment(request, not_copied=[*lacks, *source.omitted], warning=warning)

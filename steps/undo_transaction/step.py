@@ -16,10 +16,10 @@ from steps.errors import Incomplete, Refused, Temporary
 from steps.kube import client
 from steps.kube.client import Kube, Object
 from steps.kube.declared import with_declared
+from steps.kube.production import is_production
 from steps.locks.hold import hold_lock, lock_refusals
 from steps.mysql.cluster_set import require_writable
 from steps.mysql.connection import root_credentials
-from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
 from steps.mysql.topology import read_topology
 from steps.options import workflow as workflow_option
 from steps.parameters import Text
@@ -131,7 +131,7 @@ def undo_preflight(
     advice = ["Nothing was changed. To undo, submit the same command with -p dry-run=false."]
     outputs = _conclude(result, namespace, advice if planned and dry_run else [])
     go = planned and not dry_run
-    production = (resource["metadata"].get("labels") or {}).get(ENVIRONMENT_LABEL) == "production"
+    production = is_production(resource["metadata"].get("labels"))
     return UndoPreflightOutputs(**vars(outputs), go=go, needs_approval=go and production)
 
 
