@@ -1,0 +1,187 @@
+"""The rendered runbooks on a protected cluster. The engine is simulated, and each pod runs the real approval check."""
+
+import json
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from engine_simulation import End, Play, World
+
+from steps import cli
+from steps.declare import StepCommand
+from steps.errors import Refused
+from steps.kube import client, protection
+from steps.kube.declaration import PROTECTED
+from steps.kube.errors import Forbidden
+from steps.kube.workflows import outputs_of, resume_patch, suspended_nodes
+from steps.notify.state import stamp
+from steps.runbook import declarations
+from tiphys.merge_patch import merge
+from workflows.protection import needs_approval
+
+MANIFESTS = Path(__file__).parents[2] / "manifests/base/workflows"
+SLOTS = "tiphys/ConfigMap/tiphys-settings/max-concurrent-runs"
+NEW_GATES = [
+    *("deploy-cluster", "load-sample-data", "restore", "rolling-restart", "scale-cluster"),
+    *("set-config", "set-topology", "switch-primary", "upgrade-cluster"),
+]
+OWN_GATES = ["failover-drill", "game-day", "node-drain-drill", "rebuild-member", "recover-table", "undo-transaction"]
+
+
+class Cluster:
+    """The objects that the check reads, and the pods of one run."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, folder: Path) -> None:
+        self.monkeypatch, self.folder = monkeypatch, folder
+        self.metadata: dict[str, Any] = {"name": "shop", "labels": {PROTECTED: "on"}}
+        self.exists = True
+        self.declared: dict[str, str] | None = {}
+        self.pods: list[str] = []
+        self.worked: list[str] = []
+        self.refusals: list[str] = []
+        monkeypatch.setattr(client, "connect", lambda namespace: self)
+
+    def find(self, kind: str, name: str) -> dict[str, Any] | None:
+        if kind == "innodbclusters":
+            return {"metadata": self.metadata} if self.exists else None
+        if self.declared is None:
+            raise Forbidden("access denied")
+        return {"data": self.declared}
+
+    def check(self, environment: dict[str, str], *, dry_run: bool = False, outputs: Any = None) -> dict[str, str]:
+        """Run the check, and return the outputs that it wrote. They are empty if the step may do its work."""
+        folder = self.folder / str(len(list(self.folder.iterdir())))
+        for name, value in {**environment, "STEP_OUTPUTS": str(folder)}.items():
+            self.monkeypatch.setenv(name, value)
+        stops = protection.stops_for_approval({"namespace": "tiphys", "cluster": "shop", "dry_run": dry_run}, outputs)
+        return {file.name: file.read_text() for file in folder.iterdir()} if stops else {}
+
+    def run_pod(self, node: str, pod: dict[str, Any]) -> End:
+        container = pod["spec"]["containers"][0]
+        name, arguments = container["command"][1], container.get("args") or []
+        self.pods.append(name)
+        environment = {each["name"]: each["value"] for each in container["env"] if "value" in each}
+        if protection.CAN_ASK in environment:
+            command = cli.main.get_command(None, name)
+            assert isinstance(command, StepCommand)
+            try:
+                if asked := self.check(environment, dry_run="--dry-run=true" in arguments, outputs=command.outputs):
+                    return End(0, asked)
+            except Refused as error:
+                self.refusals.append(str(error))
+                return End(10)
+            self.worked.append(name)
+        results = dict.fromkeys(("go", "goes-on", "needs-approval"), "true")
+        results |= {"goes-back": "false", "needs-backup": "true", "kind": "dump"}
+        return End(10 if "--approve=NO" in arguments else 0, results)
+
+    def submit(self, name: str, entrypoint: str | None = None, **values: str) -> Play:
+        world = World((MANIFESTS / f"{name}.yaml").read_text(), limits={SLOTS: 4})
+        world.now = datetime.now(UTC)
+        declared = world.manifests[0]["spec"]["arguments"]["parameters"]
+        values = {each["name"]: "shop" for each in declared if "value" not in each} | values
+        parameters = [{"name": key.replace("_", "-"), "value": value} for key, value in values.items()]
+        spec = {"workflowTemplateRef": {"name": name}, "arguments": {"parameters": parameters}}
+        return Play(world, {"spec": spec | ({"entrypoint": entrypoint} if entrypoint else {})}, self.run_pod).go()
+
+
+@pytest.fixture
+def cluster(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Cluster:
+    return Cluster(monkeypatch, tmp_path)
+
+
+def answer(play: Play, value: str) -> Play:
+    play.workflow = merge(play.workflow, resume_patch(play.workflow, {"approve": value}))
+    return play.go()
+
+
+def retried(minutes_since_approval: float, run_minutes: float, can_ask: str = "true") -> dict[str, str]:
+    return {
+        protection.APPROVED_AT: stamp(datetime.now(UTC) - timedelta(minutes=minutes_since_approval)),
+        protection.RUN_SECONDS: f"{60 * run_minutes:f}",
+        protection.CAN_ASK: can_ask,
+        "TIPHYS_WORKFLOW": "run-1",
+        "TIPHYS_TEMPLATE_VERSION": "0.3.0",
+    }
+
+
+def test_gates_follow_from_the_declarations() -> None:
+    assert {name for name, each in declarations().items() if needs_approval(each)} == {*NEW_GATES, *OWN_GATES}
+
+
+@pytest.mark.parametrize(
+    ("name", "values"),
+    [*((name, {"dry_run": "false"}) for name in [*NEW_GATES, *OWN_GATES]), ("restore", {"create": "true"})],
+)
+def test_runbook_asks_once_and_works_only_after_the_approval(
+    cluster: Cluster, name: str, values: dict[str, str]
+) -> None:
+    play = cluster.submit(name, **values)
+    assert (len(suspended_nodes(play.workflow)), cluster.worked) == (1, [])
+    assert "notify" in cluster.pods
+    assert answer(play, "YES").phase == "Succeeded", json.dumps(play.phases())
+    assert cluster.worked and len(cluster.worked) == len(set(cluster.worked))
+    assert name in cluster.worked or name in OWN_GATES
+    assert outputs_of(play.workflow)["approved-at"]
+
+
+@pytest.mark.parametrize("name", NEW_GATES)
+def test_denied_run_fails_without_working(cluster: Cluster, name: str) -> None:
+    assert answer(cluster.submit(name), "NO").phase == "Failed"
+    assert cluster.worked == []
+
+
+@pytest.mark.parametrize("name", NEW_GATES)
+def test_unprotected_cluster_needs_no_additional_pod(cluster: Cluster, name: str) -> None:
+    cluster.metadata["labels"] = {"tiphys.dev/environment": "production"}
+    play = cluster.submit(name)
+    assert play.phase == "Succeeded"
+    assert [pod for pod in cluster.pods if not pod.endswith("-undo")] == cluster.worked
+    assert cluster.worked.count(name) == 1
+    assert "approved-at" not in outputs_of(play.workflow)
+
+
+@pytest.mark.parametrize("name", ["scale-cluster", "restore", "set-topology", "upgrade-cluster"])
+def test_dry_run_needs_no_approval(cluster: Cluster, name: str) -> None:
+    cluster.submit(name, dry_run="true")
+    assert cluster.worked and "drill-approval" not in cluster.pods
+
+
+@pytest.mark.parametrize(
+    ("name", "entrypoint"),
+    [("scale-cluster", "scale-cluster"), ("upgrade-cluster", "upgrade-cluster"), ("rebuild-member", "rebuild-member")],
+)
+def test_other_entrypoint_is_refused(cluster: Cluster, name: str, entrypoint: str) -> None:
+    assert cluster.submit(name, entrypoint, claim_uid="1", errant_gtids="").phase == "Failed"
+    assert cluster.worked == []
+    assert "with its default entrypoint" in cluster.refusals[0]
+
+
+def test_late_retry_asks_again_or_is_refused_with_the_command(cluster: Cluster) -> None:
+    assert cluster.check(retried(59, 0)) == {}
+    assert cluster.check(retried(62, 1)) == {protection.ASKS: "true"}
+    with pytest.raises(Refused, match="has expired: submit a new run with `argo resubmit run-1 -n tiphys`"):
+        cluster.check(retried(62, 1, can_ask="false"))
+
+
+def test_approval_does_not_expire_during_a_long_run(cluster: Cluster) -> None:
+    assert cluster.check(retried(600, 605)) == {}
+
+
+def test_expression_that_argo_left_unresolved_is_not_an_approval(cluster: Cluster) -> None:
+    assert cluster.check(retried(0, 0) | {protection.APPROVED_AT: "{{=workflow.outputs}}"})
+
+
+@pytest.mark.parametrize("declared", [{"shop": "labels: {protected: on}"}, None])
+def test_declared_or_unknown_protection_needs_approval(cluster: Cluster, declared: dict[str, str] | None) -> None:
+    cluster.metadata["labels"] = {}
+    cluster.declared = declared
+    assert cluster.check(retried(90, 0))
+
+
+def test_creating_a_cluster_needs_approval_only_if_it_is_declared_protected(cluster: Cluster) -> None:
+    cluster.exists = False
+    assert cluster.check(retried(90, 0)) == {}
+    cluster.declared = {"shop": "labels: {protected: on}"}
+    assert cluster.check(retried(90, 0))
