@@ -149,7 +149,7 @@ def _ask_after(templates: Templates, template: Template, index: int) -> None:
     approve = WorkflowStep(name=_APPROVAL, template=again, arguments=_passed(names, "inputs"), when=f"{asks} == true")
     template.steps.insert(index + 1, ParallelSteps(root=[approve]))
     repeat = WorkflowStep(name="approved", template=template.name, arguments=_passed(names, "inputs"))
-    templates[again] = _steps(again, names, WorkflowStep(name=_APPROVAL, template=_APPROVAL), repeat)
+    templates[again] = _steps(again, names, WorkflowStep(name="request", template=_APPROVAL), repeat)
 
 
 def _input_names(template: Template) -> list[str]:

@@ -22,7 +22,7 @@ from steps.declare import artifact, option, outputs_folder, parameter, step, tar
 from steps.errors import FoundCritical, FoundWarning, Refused, StepError
 from steps.health.backup_limit import read_backup_limit
 from steps.health.backup_status import BackupStatus, backup_status, read_backups
-from steps.health.declared import judge_missing
+from steps.health.declared import judge_missing, suggest_protection
 from steps.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, first, health
 from steps.kube import client
 from steps.kube.client import Kube
@@ -124,7 +124,10 @@ def check_all_clusters(namespace: str) -> CheckClusterOutputs:
 
 
 def check_one(kube: Kube, cluster: str) -> CheckedCluster:
-    return log_findings(examine(kube, cluster, read_backups([with_declared(kube, kube.cluster(cluster))])))
+    resource = with_declared(kube, kube.cluster(cluster))
+    for suggestion in suggest_protection(resource):
+        log("warning-given", message=f"{cluster}: {suggestion.seen}")
+    return log_findings(examine(kube, cluster, read_backups([resource])))
 
 
 def log_findings(one: CheckedCluster) -> CheckedCluster:
