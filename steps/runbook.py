@@ -102,7 +102,7 @@ PREFLIGHT = "Runs the preflight checks and prints the plan."
 @cache
 def declarations() -> Mapping[str, Declaration]:
     """Return the declarations of the built-in runbooks, sorted by name."""
-    found = {}
+    found: dict[str, Declaration] = {}
     for file in Path(__file__).parent.glob("*/runbook.py"):
         module = importlib.import_module(f"steps.{file.parent.name}.runbook")
         found |= {each.name: each for each in vars(module).values() if isinstance(each, Declaration)}
