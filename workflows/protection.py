@@ -44,9 +44,9 @@ def needs_approval(declaration: Declaration) -> bool:
     return bool(declaration.changes) or declaration.approval or disrupts
 
 
-def add_protection(declaration: Declaration | None, spec: WorkflowSpec) -> None:
+def add_protection(declaration: Declaration, spec: WorkflowSpec) -> None:
     """Make a runbook's steps require approval on a protected cluster. Its exit handler never needs one."""
-    if declaration is None or not needs_approval(declaration) or not spec.templates:
+    if not needs_approval(declaration) or not spec.templates:
         return
     name = declaration.name
     templates = {template.name or "": template for template in spec.templates}

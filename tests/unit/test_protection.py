@@ -21,7 +21,7 @@ from tiphys.merge_patch import merge
 from workflows.protection import needs_approval
 
 MANIFESTS = Path(__file__).parents[2] / "manifests/base/workflows"
-SLOTS = "tiphys/ConfigMap/tiphys-settings/max-concurrent-runs"
+SLOTS = {f"tiphys/ConfigMap/tiphys-settings/max-concurrent-{kind}": 4 for kind in ("runs", "dry-runs")}
 NEW_GATES = [
     *("deploy-cluster", "load-sample-data", "restore", "rolling-restart", "scale-cluster"),
     *("set-config", "set-topology", "switch-primary", "upgrade-cluster"),
@@ -77,7 +77,7 @@ class Cluster:
         return End(10 if "--approve=NO" in arguments else 0, results)
 
     def submit(self, name: str, entrypoint: str | None = None, **values: str) -> Play:
-        world = World((MANIFESTS / f"{name}.yaml").read_text(), limits={SLOTS: 4})
+        world = World((MANIFESTS / f"{name}.yaml").read_text(), limits=SLOTS)
         world.now = datetime.now(UTC)
         declared = world.manifests[0]["spec"]["arguments"]["parameters"]
         values = {each["name"]: "shop" for each in declared if "value" not in each} | values
