@@ -190,7 +190,7 @@ def _run(name: str, function: Callable[..., Any], values: dict[str, Any]) -> Non
     started = time.monotonic()
     log("step-started", **{key: value for key, value in values.items() if "password" not in key})
     try:
-        outputs = function(**values)
+        outputs = None if _stops_for_approval(function, values) else function(**values)
     except StepError as error:
         exit_with_error(error, seconds=round(time.monotonic() - started, 3))
     except Exception as error:
@@ -200,6 +200,15 @@ def _run(name: str, function: Callable[..., Any], values: dict[str, Any]) -> Non
         sys.exit(1)
     write_outputs(outputs)
     log("step-finished", **{"seconds": round(time.monotonic() - started, 3), **printable_outputs(outputs)})
+
+
+def _stops_for_approval(function: Callable[..., Any], values: dict[str, Any]) -> bool:
+    """Return whether the step must wait for approval, if its template has marked it as one that changes a cluster."""
+    if "TIPHYS_CAN_ASK" not in os.environ:
+        return False
+    from steps.kube.protection import stops_for_approval
+
+    return stops_for_approval(values, typing.get_type_hints(function).get("return"))
 
 
 def exit_with_error(error: StepError, seconds: float = 0.0) -> NoReturn:

@@ -276,10 +276,14 @@ class _NotifyingTemplate(IndependentTemplate):
     declaration: Declaration | None = None
 
     def extend(self, spec: WorkflowSpec) -> None:
+        # The import is deferred, because the approval form is built with this module.
+        from workflows.protection import add_protection
+
         assert self.declaration
         # The templates of built-in runbooks call their rollbacks themselves.
         if self.declaration.rollback and not self.declaration.rollback.startswith("steps."):
             add_rollback(self.declaration, spec, container)
+        add_protection(self.declaration, spec)
         add_locks(self.declaration, spec)
         add_notifications(str(self.name), spec, container)
 

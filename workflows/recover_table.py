@@ -38,7 +38,7 @@ def build() -> WorkflowTemplate:
         preflight = container(recover_preflight, s3=True, backup_key=True, size=READING)
         recover = container(recover_table, s3=True, backup_key=True, size=MOVING)
         remove = container(recover_remove, timeout="30m", s3=True, backup_key=True, size=READING)
-        approval = approval_of("Replace the live tables, as the output `plan` describes?")
+        approval = approval_of("Recover the tables, as the output `plan` describes?")
         with Steps(name="afterwards"):
             call(recover_remove, remove, when="{{workflow.parameters.dry-run}} != true")
         with Steps(name="recover"):

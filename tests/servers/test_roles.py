@@ -28,6 +28,7 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
 INCIDENTS = "tiphys-incidents"
 REBUILDS = "tiphys-rebuilds"
 ACCOUNTS_BY_MODULE = {
+    "kube/protection.py": [RUNBOOKS, REBUILDS, UPGRADES, VERIFICATIONS, "tiphys-config", "tiphys-game-days"],
     "incident_report/collect.py": [INCIDENTS],
     "incident_report/present.py": [INCIDENTS],
     "incident_report/step.py": [INCIDENTS],

@@ -45,22 +45,28 @@ def test_webhook_cannot_replace_data_or_set_server_options() -> None:
     assert not {"replace", "abandon", "mycnf", "environment", "drills"} & allowed
 
 
-def steps_of(template: str) -> list[list[dict[str, Any]]]:
-    return list(next(each for each in built()["spec"]["templates"] if each["name"] == template)["steps"])
+def steps_of(template: str) -> dict[str, dict[str, Any]]:
+    """Return a template's steps by name, without those that only wait for repairs or for an approval."""
+    groups = next(each for each in built()["spec"]["templates"] if each["name"] == template)["steps"]
+    return {step["name"]: step for (step,) in groups if step["name"] not in ("wait-for-repairs", "approval")}
 
 
 def test_cluster_is_deployed_only_with_create_and_without_dry_run() -> None:
-    assert [(step["template"], step["when"]) for (step,) in steps_of("restore")] == [
+    assert [(name, step["when"]) for name, step in steps_of("restore").items()] == [
         ("create-and-restore", "{{workflow.parameters.create}} == true"),
-        ("restore-backup", "{{workflow.parameters.create}} != true"),
+        ("restore", "{{workflow.parameters.create}} != true"),
     ]
     goes_on = "{{steps.find-backup.outputs.parameters.goes-on}} == true"
-    assert [(step["template"], step.get("when")) for (step,) in steps_of("create-and-restore")] == [
+    allowed = "{{steps.find-backup.outputs.parameters.asks-approval}} != true"
+    assert [(name, step.get("when")) for name, step in steps_of("create-and-restore").items()] == [
         ("find-backup", None),
-        ("clone-backup", goes_on + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical'"),
-        ("create-copy", goes_on + " && '{{workflow.parameters.like}}' != ''"),
-        ("deploy-cluster", goes_on),
-        ("restore-backup", None),
+        (
+            "clone-backup",
+            f"{allowed} && ({goes_on}" + " && '{{steps.find-backup.outputs.parameters.kind}}' == 'physical')",
+        ),
+        ("create-copy", f"{allowed} && ({goes_on}" + " && '{{workflow.parameters.like}}' != '')"),
+        ("deploy-cluster", f"{allowed} && ({goes_on})"),
+        ("restore", allowed),
     ]
     assert "{{steps." not in str(steps_of("restore"))
 
@@ -68,8 +74,8 @@ def test_cluster_is_deployed_only_with_create_and_without_dry_run() -> None:
 def test_new_cluster_gets_version_and_settings_from_find_backup() -> None:
     steps = steps_of("create-and-restore")
     finding, deploying = (
-        {given["name"]: given["value"] for given in group[0]["arguments"]["parameters"]}
-        for group in (steps[0], steps[3])
+        {given["name"]: given["value"] for given in steps[name]["arguments"]["parameters"]}
+        for name in ("find-backup", "deploy-cluster")
     )
     assert finding["version"] == "{{workflow.parameters.version}}"
     assert deploying["version"] == "{{steps.find-backup.outputs.parameters.version}}"
@@ -93,7 +99,7 @@ def test_template_has_s3_settings_and_global_outputs() -> None:
     template = next(each for each in spec["templates"] if each["name"] == "restore-backup")
     variables = {variable["name"] for variable in template["container"]["env"]}
     assert {"S3_ENDPOINT", "S3_BUCKET", "AWS_SECRET_ACCESS_KEY", "TIPHYS_WORKFLOW"} <= variables
-    published = {o["globalName"] for o in template["outputs"]["parameters"]}
+    published = {o["globalName"] for o in template["outputs"]["parameters"] if o["name"] != "asks-approval"}
     assert published == {
         *("backup", "rows", "seconds", "seconds-applied", "gtid", "gtids-taken", "aside", "checked"),
         *("verdict", "missing-objects", "members-online", "left-out"),

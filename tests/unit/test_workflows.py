@@ -121,7 +121,7 @@ def test_results_are_global_outputs(name: str, results: set[str]) -> None:
     outputs = [
         item for each in built(name)["spec"]["templates"] for item in each.get("outputs", {}).get("parameters", [])
     ]
-    assert {item["globalName"] for item in outputs} == results
+    assert {item["globalName"] for item in outputs if "globalName" in item} - {"approved-at"} == results
 
 
 @pytest.mark.parametrize("value", ["{{workflow.name}}", "Demo", "demo; rm -rf /", "a" * 29, "demo\n", ""])

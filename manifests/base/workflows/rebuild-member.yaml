@@ -208,6 +208,12 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -234,6 +240,8 @@ spec:
           - name: timeout-seconds
           - name: claim-uid
           - name: errant-gtids
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: server-uuid
@@ -248,6 +256,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/summary
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -391,6 +403,13 @@ spec:
       suspend:
         duration: "2h"
     - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
       retryStrategy:
         backoff:
           duration: "1s"

@@ -157,7 +157,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: restore-run
+  entrypoint: restore
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -364,6 +364,12 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -405,6 +411,8 @@ spec:
           - name: keep-events-disabled
           - name: abandon
           - name: dry-run
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: found
@@ -463,6 +471,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/request
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -624,6 +636,12 @@ spec:
                 optional: true
           - name: TIPHYS_RESTORE
             value: '{{inputs.parameters.request}}'
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -656,6 +674,14 @@ spec:
           - name: drills
           - name: request
             value: ''
+          - name: can-ask
+            value: "false"
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -819,6 +845,12 @@ spec:
                 optional: true
           - name: TIPHYS_RESTORE
             value: '{{inputs.parameters.request}}'
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -852,6 +884,14 @@ spec:
           - name: drills
           - name: request
             value: ''
+          - name: can-ask
+            value: "false"
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -901,6 +941,12 @@ spec:
                 optional: true
           - name: TIPHYS_RESTORE
             value: '{{inputs.parameters.request}}'
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -934,6 +980,8 @@ spec:
           - name: timeout-seconds
           - name: request
             value: ''
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: change
@@ -984,6 +1032,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1153,6 +1205,12 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -1193,6 +1251,8 @@ spec:
           - name: chosen
           - name: abandon
           - name: dry-run
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: backup
@@ -1321,6 +1381,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/plan
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -1383,7 +1447,12 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: find-backup
+                - name: can-ask
+                  value: "true"
+            template: create-and-restore-find-backup-slot
+        - - name: approval
+            template: create-and-restore-approved
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} == true'
         - - name: clone-backup
             arguments:
               parameters:
@@ -1409,8 +1478,8 @@ spec:
                   value: '{{workflow.parameters.drills}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
-            template: clone-backup
-            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{steps.find-backup.outputs.parameters.kind}}'' == ''physical'''
+            template: create-and-restore-clone-backup-slot
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{steps.find-backup.outputs.parameters.kind}}'' == ''physical'')'
         - - name: create-copy
             arguments:
               parameters:
@@ -1438,8 +1507,8 @@ spec:
                   value: '{{workflow.parameters.drills}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
-            template: create-copy
-            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{workflow.parameters.like}}'' != '''''
+            template: create-and-restore-create-copy-slot
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true && ''{{workflow.parameters.like}}'' != '''')'
         - - name: deploy-cluster
             arguments:
               parameters:
@@ -1467,8 +1536,8 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: request
                   value: '{{steps.find-backup.outputs.parameters.request}}'
-            template: deploy-cluster
-            when: '{{steps.find-backup.outputs.parameters.goes-on}} == true'
+            template: create-and-restore-deploy-cluster-slot
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true && ({{steps.find-backup.outputs.parameters.goes-on}} == true)'
         - - name: restore
             arguments:
               parameters:
@@ -1512,7 +1581,8 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: restore-backup
+            template: create-and-restore-restore-slot
+            when: '{{steps.find-backup.outputs.parameters.asks-approval}} != true'
     - name: restore
       retryStrategy:
         backoff:
@@ -1521,6 +1591,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
         - - name: create-and-restore
             template: create-and-restore
             when: '{{workflow.parameters.create}} == true'
@@ -1567,9 +1639,88 @@ spec:
                   value: '{{workflow.parameters.abandon}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: restore-backup
+            template: restore-gate-1
             when: '{{workflow.parameters.create}} != true'
-    - name: restore-run
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run restore on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1577,11 +1728,54 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-        - - name: restore
-            template: restore-run-restore-slot
-    - name: restore-run-restore-lock
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: create-and-restore-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: create-and-restore
+    - name: restore-gate-1
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1590,11 +1784,751 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: restore
-            template: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
+            template: restore-gate-1-restore-slot
+        - - name: approval
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: restore-gate-1-approved
+            when: '{{steps.restore.outputs.parameters.asks-approval}} == true'
+    - name: restore-gate-1-approved
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: restore-gate-1
+    - name: create-and-restore-find-backup-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: version
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: servers
+          - name: clone
+          - name: mycnf
+          - name: accept-missing
+          - name: like
+          - name: routers
+          - name: storage
+          - name: keep-events-disabled
+          - name: abandon
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.asks-approval}}'
+          - name: found
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.found}}'
+          - name: goes-on
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.goes-on}}'
+          - name: kind
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.kind}}'
+          - name: mycnf
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.mycnf}}'
+          - name: overrides
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.overrides}}'
+          - name: request
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.request}}'
+          - name: routers
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.routers}}'
+          - name: servers
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.servers}}'
+          - name: storage
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.storage}}'
+          - name: version
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.version}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: find-backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: clone
+                  value: '{{inputs.parameters.clone}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: find-backup
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: restore-run-restore-slot
+    - name: create-and-restore-find-backup-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: schemas
+          - name: tables
+          - name: invisible-key
+          - name: version
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: servers
+          - name: clone
+          - name: mycnf
+          - name: accept-missing
+          - name: like
+          - name: routers
+          - name: storage
+          - name: keep-events-disabled
+          - name: abandon
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.asks-approval}}'
+          - name: found
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.found}}'
+          - name: goes-on
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.goes-on}}'
+          - name: kind
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.kind}}'
+          - name: mycnf
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.mycnf}}'
+          - name: overrides
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.overrides}}'
+          - name: request
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.request}}'
+          - name: routers
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.routers}}'
+          - name: servers
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.servers}}'
+          - name: storage
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.storage}}'
+          - name: version
+            valueFrom:
+              parameter: '{{steps.find-backup.outputs.parameters.version}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: find-backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: clone
+                  value: '{{inputs.parameters.clone}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: create-and-restore-find-backup-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: create-and-restore-clone-backup-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: like
+          - name: servers
+          - name: routers
+          - name: storage
+          - name: version
+          - name: mycnf
+          - name: environment
+          - name: drills
+          - name: request
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: clone-backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: request
+                  value: '{{inputs.parameters.request}}'
+            template: clone-backup
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: create-and-restore-clone-backup-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: like
+          - name: servers
+          - name: routers
+          - name: storage
+          - name: version
+          - name: mycnf
+          - name: environment
+          - name: drills
+          - name: request
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: clone-backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: request
+                  value: '{{inputs.parameters.request}}'
+            template: create-and-restore-clone-backup-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: create-and-restore-create-copy-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: like
+          - name: servers
+          - name: start-with
+          - name: routers
+          - name: storage
+          - name: version
+          - name: mycnf
+          - name: environment
+          - name: drills
+          - name: request
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: create-copy
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: start-with
+                  value: '{{inputs.parameters.start-with}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: request
+                  value: '{{inputs.parameters.request}}'
+            template: create-copy
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: create-and-restore-create-copy-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: like
+          - name: servers
+          - name: start-with
+          - name: routers
+          - name: storage
+          - name: version
+          - name: mycnf
+          - name: environment
+          - name: drills
+          - name: request
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: create-copy
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: start-with
+                  value: '{{inputs.parameters.start-with}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: request
+                  value: '{{inputs.parameters.request}}'
+            template: create-and-restore-create-copy-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: create-and-restore-deploy-cluster-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: version
+          - name: mycnf
+          - name: storage
+          - name: environment
+          - name: drills
+          - name: backups
+          - name: binlogs
+          - name: timeout-seconds
+          - name: request
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: deploy-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: backups
+                  value: '{{inputs.parameters.backups}}'
+                - name: binlogs
+                  value: '{{inputs.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: request
+                  value: '{{inputs.parameters.request}}'
+            template: deploy-cluster
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: create-and-restore-deploy-cluster-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: servers
+          - name: routers
+          - name: version
+          - name: mycnf
+          - name: storage
+          - name: environment
+          - name: drills
+          - name: backups
+          - name: binlogs
+          - name: timeout-seconds
+          - name: request
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: deploy-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: servers
+                  value: '{{inputs.parameters.servers}}'
+                - name: routers
+                  value: '{{inputs.parameters.routers}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: mycnf
+                  value: '{{inputs.parameters.mycnf}}'
+                - name: storage
+                  value: '{{inputs.parameters.storage}}'
+                - name: environment
+                  value: '{{inputs.parameters.environment}}'
+                - name: drills
+                  value: '{{inputs.parameters.drills}}'
+                - name: backups
+                  value: '{{inputs.parameters.backups}}'
+                - name: binlogs
+                  value: '{{inputs.parameters.binlogs}}'
+                - name: timeout-seconds
+                  value: '{{inputs.parameters.timeout-seconds}}'
+                - name: request
+                  value: '{{inputs.parameters.request}}'
+            template: create-and-restore-deploy-cluster-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: create-and-restore-restore-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1603,7 +2537,298 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: restore
-            template: restore-run-restore-lock
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: restore-backup
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: create-and-restore-restore-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+            template: create-and-restore-restore-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: restore-gate-1-restore-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: restore-backup
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: restore-gate-1-restore-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: backup
+          - name: from-cluster
+          - name: create
+          - name: schemas
+          - name: tables
+          - name: replace
+          - name: invisible-key
+          - name: accept-missing
+          - name: parallel
+          - name: until
+          - name: until-gtid
+          - name: before-gtid
+          - name: skip-gtid
+          - name: grow-to
+          - name: keep-events-disabled
+          - name: like
+          - name: chosen
+          - name: abandon
+          - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.restore.outputs.parameters.asks-approval}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: restore
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: backup
+                  value: '{{inputs.parameters.backup}}'
+                - name: from-cluster
+                  value: '{{inputs.parameters.from-cluster}}'
+                - name: create
+                  value: '{{inputs.parameters.create}}'
+                - name: schemas
+                  value: '{{inputs.parameters.schemas}}'
+                - name: tables
+                  value: '{{inputs.parameters.tables}}'
+                - name: replace
+                  value: '{{inputs.parameters.replace}}'
+                - name: invisible-key
+                  value: '{{inputs.parameters.invisible-key}}'
+                - name: accept-missing
+                  value: '{{inputs.parameters.accept-missing}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: until
+                  value: '{{inputs.parameters.until}}'
+                - name: until-gtid
+                  value: '{{inputs.parameters.until-gtid}}'
+                - name: before-gtid
+                  value: '{{inputs.parameters.before-gtid}}'
+                - name: skip-gtid
+                  value: '{{inputs.parameters.skip-gtid}}'
+                - name: grow-to
+                  value: '{{inputs.parameters.grow-to}}'
+                - name: keep-events-disabled
+                  value: '{{inputs.parameters.keep-events-disabled}}'
+                - name: like
+                  value: '{{inputs.parameters.like}}'
+                - name: chosen
+                  value: '{{inputs.parameters.chosen}}'
+                - name: abandon
+                  value: '{{inputs.parameters.abandon}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: restore-gate-1-restore-lock
       synchronization:
         semaphores:
           - configMapKeyRef:

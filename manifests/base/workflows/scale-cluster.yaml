@@ -49,7 +49,7 @@ spec:
         value: "900"
   artifactGC:
     strategy: Never
-  entrypoint: scale-cluster-run
+  entrypoint: scale-cluster-gate
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -127,6 +127,12 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -154,6 +160,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: servers-before
@@ -198,6 +206,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -288,7 +300,107 @@ spec:
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
-    - name: scale-cluster-run
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run scale-cluster on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: scale-cluster-gate
       retryStrategy:
         backoff:
           duration: "1s"
@@ -315,8 +427,25 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
-            template: scale-cluster-run-scale-cluster-slot
-    - name: scale-cluster-run-scale-cluster-lock
+                - name: can-ask
+                  value: "true"
+            template: scale-cluster-gate-scale-cluster-slot
+        - - name: approval
+            template: scale-cluster-gate-approved
+            when: '{{steps.scale-cluster.outputs.parameters.asks-approval}} == true'
+    - name: scale-cluster-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: scale-cluster-gate
+    - name: scale-cluster-gate-scale-cluster-lock
       inputs:
         parameters:
           - name: cluster
@@ -326,6 +455,12 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.scale-cluster.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -350,11 +485,13 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
             template: scale-cluster
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: scale-cluster-run-scale-cluster-slot
+    - name: scale-cluster-gate-scale-cluster-slot
       inputs:
         parameters:
           - name: cluster
@@ -364,6 +501,12 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: timeout-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.scale-cluster.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -388,7 +531,9 @@ spec:
                   value: '{{inputs.parameters.dry-run}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
-            template: scale-cluster-run-scale-cluster-lock
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: scale-cluster-gate-scale-cluster-lock
       synchronization:
         semaphores:
           - configMapKeyRef:

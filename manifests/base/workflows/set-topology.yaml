@@ -124,6 +124,12 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -151,6 +157,8 @@ spec:
           - name: accept
           - name: timeout-seconds
           - name: dry-run
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: mode
@@ -187,6 +195,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/summary
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -303,14 +315,131 @@ spec:
                   value: '{{workflow.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
+                - name: can-ask
+                  value: "true"
             template: topology-set-topology-lock
+        - - name: approval
+            template: topology-approved
+            when: '{{steps.set-topology.outputs.parameters.asks-approval}} == true'
         - - name: lifetime
             arguments:
               parameters:
                 - name: lifetime
                   value: '{{steps.set-topology.outputs.parameters.wait}}'
             template: lifetime
-            when: '{{steps.set-topology.outputs.parameters.goes-back}} == true'
+            when: '{{steps.set-topology.outputs.parameters.asks-approval}} != true && ({{steps.set-topology.outputs.parameters.goes-back}} == true)'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run set-topology on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: topology-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: topology
     - name: topology-set-topology-lock
       inputs:
         parameters:
@@ -321,8 +450,12 @@ spec:
           - name: accept
           - name: timeout-seconds
           - name: dry-run
+          - name: can-ask
       outputs:
         parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.set-topology.outputs.parameters.asks-approval}}'
           - name: goes-back
             valueFrom:
               parameter: '{{steps.set-topology.outputs.parameters.goes-back}}'
@@ -353,6 +486,8 @@ spec:
                   value: '{{inputs.parameters.timeout-seconds}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
             template: set-topology
       synchronization:
         mutexes:

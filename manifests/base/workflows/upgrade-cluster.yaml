@@ -68,7 +68,7 @@ spec:
         value: "0"
   artifactGC:
     strategy: Never
-  entrypoint: upgrade-run
+  entrypoint: upgrade
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -307,6 +307,12 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -336,6 +342,8 @@ spec:
           - name: allow-outage
           - name: dry-run
           - name: sync-paused
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: needs-backup
@@ -360,6 +368,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -520,6 +532,12 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -550,6 +568,8 @@ spec:
           - name: lock-timeout
           - name: memory
           - name: allow-diverged
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: backup
@@ -582,6 +602,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/omitted
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -723,6 +747,12 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: ghcr.io/tiphys/step:0.3.0
         resources:
           limits:
@@ -751,6 +781,8 @@ spec:
           - name: member-timeout-seconds
           - name: allow-outage
           - name: sync-paused
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: old-version
@@ -807,6 +839,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -901,6 +937,8 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
         - - name: check-upgrade
             arguments:
               parameters:
@@ -922,7 +960,12 @@ spec:
                   value: '{{workflow.parameters.dry-run}}'
                 - name: sync-paused
                   value: '{{workflow.parameters.sync-paused}}'
-            template: check-upgrade
+                - name: can-ask
+                  value: "true"
+            template: upgrade-check-upgrade-slot
+        - - name: approval
+            template: upgrade-approved
+            when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} == true'
         - - name: backup
             arguments:
               parameters:
@@ -946,8 +989,8 @@ spec:
                   value: "256"
                 - name: allow-diverged
                   value: "false"
-            template: backup
-            when: '{{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true'
+            template: upgrade-backup-slot
+            when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true && {{steps.check-upgrade.outputs.parameters.needs-backup}} == true)'
         - - name: upgrade-cluster
             arguments:
               parameters:
@@ -967,9 +1010,88 @@ spec:
                   value: '{{workflow.parameters.allow-outage}}'
                 - name: sync-paused
                   value: '{{workflow.parameters.sync-paused}}'
-            template: upgrade-cluster
-            when: '{{steps.check-upgrade.outputs.parameters.goes-on}} == true'
-    - name: upgrade-run
+            template: upgrade-upgrade-cluster-slot
+            when: '{{steps.check-upgrade.outputs.parameters.asks-approval}} != true && ({{steps.check-upgrade.outputs.parameters.goes-on}} == true)'
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: ghcr.io/tiphys/step:0.3.0
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run upgrade-cluster on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -977,11 +1099,20 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: wait-for-repairs
-            template: wait-for-repairs
-        - - name: upgrade
-            template: upgrade-run-upgrade-slot
-    - name: upgrade-run-upgrade-lock
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: upgrade-approved
       retryStrategy:
         backoff:
           duration: "1s"
@@ -989,12 +1120,92 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: upgrade
+        - - name: request
+            template: approval
+        - - name: approved
             template: upgrade
+    - name: upgrade-check-upgrade-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: version
+          - name: backup-max-age
+          - name: make-backup
+          - name: accept
+          - name: measure
+          - name: allow-outage
+          - name: dry-run
+          - name: sync-paused
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.check-upgrade.outputs.parameters.asks-approval}}'
+          - name: goes-on
+            valueFrom:
+              parameter: '{{steps.check-upgrade.outputs.parameters.goes-on}}'
+          - name: needs-backup
+            valueFrom:
+              parameter: '{{steps.check-upgrade.outputs.parameters.needs-backup}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: check-upgrade
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: backup-max-age
+                  value: '{{inputs.parameters.backup-max-age}}'
+                - name: make-backup
+                  value: '{{inputs.parameters.make-backup}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: sync-paused
+                  value: '{{inputs.parameters.sync-paused}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: check-upgrade
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: upgrade-run-upgrade-slot
+    - name: upgrade-check-upgrade-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: version
+          - name: backup-max-age
+          - name: make-backup
+          - name: accept
+          - name: measure
+          - name: allow-outage
+          - name: dry-run
+          - name: sync-paused
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.check-upgrade.outputs.parameters.asks-approval}}'
+          - name: goes-on
+            valueFrom:
+              parameter: '{{steps.check-upgrade.outputs.parameters.goes-on}}'
+          - name: needs-backup
+            valueFrom:
+              parameter: '{{steps.check-upgrade.outputs.parameters.needs-backup}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -1002,8 +1213,210 @@ spec:
         limit: "0"
         retryPolicy: OnTransientError
       steps:
-        - - name: upgrade
-            template: upgrade-run-upgrade-lock
+        - - name: check-upgrade
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: backup-max-age
+                  value: '{{inputs.parameters.backup-max-age}}'
+                - name: make-backup
+                  value: '{{inputs.parameters.make-backup}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: dry-run
+                  value: '{{inputs.parameters.dry-run}}'
+                - name: sync-paused
+                  value: '{{inputs.parameters.sync-paused}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: upgrade-check-upgrade-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: upgrade-backup-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: include
+          - name: exclude
+          - name: parallel
+          - name: method
+          - name: server
+          - name: rate-limit
+          - name: lock-timeout
+          - name: memory
+          - name: allow-diverged
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: include
+                  value: '{{inputs.parameters.include}}'
+                - name: exclude
+                  value: '{{inputs.parameters.exclude}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: method
+                  value: '{{inputs.parameters.method}}'
+                - name: server
+                  value: '{{inputs.parameters.server}}'
+                - name: rate-limit
+                  value: '{{inputs.parameters.rate-limit}}'
+                - name: lock-timeout
+                  value: '{{inputs.parameters.lock-timeout}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: allow-diverged
+                  value: '{{inputs.parameters.allow-diverged}}'
+            template: backup
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: upgrade-backup-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: include
+          - name: exclude
+          - name: parallel
+          - name: method
+          - name: server
+          - name: rate-limit
+          - name: lock-timeout
+          - name: memory
+          - name: allow-diverged
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: backup
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: include
+                  value: '{{inputs.parameters.include}}'
+                - name: exclude
+                  value: '{{inputs.parameters.exclude}}'
+                - name: parallel
+                  value: '{{inputs.parameters.parallel}}'
+                - name: method
+                  value: '{{inputs.parameters.method}}'
+                - name: server
+                  value: '{{inputs.parameters.server}}'
+                - name: rate-limit
+                  value: '{{inputs.parameters.rate-limit}}'
+                - name: lock-timeout
+                  value: '{{inputs.parameters.lock-timeout}}'
+                - name: memory
+                  value: '{{inputs.parameters.memory}}'
+                - name: allow-diverged
+                  value: '{{inputs.parameters.allow-diverged}}'
+            template: upgrade-backup-lock
+      synchronization:
+        semaphores:
+          - configMapKeyRef:
+              name: tiphys-settings
+              key: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? ''max-concurrent-dry-runs'' : ''max-concurrent-runs''}}'
+    - name: upgrade-upgrade-cluster-lock
+      inputs:
+        parameters:
+          - name: cluster
+          - name: version
+          - name: backup-max-age
+          - name: accept
+          - name: measure
+          - name: member-timeout-seconds
+          - name: allow-outage
+          - name: sync-paused
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: upgrade-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: backup-max-age
+                  value: '{{inputs.parameters.backup-max-age}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: sync-paused
+                  value: '{{inputs.parameters.sync-paused}}'
+            template: upgrade-cluster
+      synchronization:
+        mutexes:
+          - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
+    - name: upgrade-upgrade-cluster-slot
+      inputs:
+        parameters:
+          - name: cluster
+          - name: version
+          - name: backup-max-age
+          - name: accept
+          - name: measure
+          - name: member-timeout-seconds
+          - name: allow-outage
+          - name: sync-paused
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: upgrade-cluster
+            arguments:
+              parameters:
+                - name: cluster
+                  value: '{{inputs.parameters.cluster}}'
+                - name: version
+                  value: '{{inputs.parameters.version}}'
+                - name: backup-max-age
+                  value: '{{inputs.parameters.backup-max-age}}'
+                - name: accept
+                  value: '{{inputs.parameters.accept}}'
+                - name: measure
+                  value: '{{inputs.parameters.measure}}'
+                - name: member-timeout-seconds
+                  value: '{{inputs.parameters.member-timeout-seconds}}'
+                - name: allow-outage
+                  value: '{{inputs.parameters.allow-outage}}'
+                - name: sync-paused
+                  value: '{{inputs.parameters.sync-paused}}'
+            template: upgrade-upgrade-cluster-lock
       synchronization:
         semaphores:
           - configMapKeyRef:

@@ -71,7 +71,7 @@ spec:
         value: "600"
   artifactGC:
     strategy: Never
-  entrypoint: deploy-cluster-run
+  entrypoint: deploy-cluster-gate
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -155,6 +155,12 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -186,6 +192,8 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: change
@@ -236,6 +244,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/git-change
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -245,7 +257,107 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
-    - name: deploy-cluster-run
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run deploy-cluster on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: deploy-cluster-gate
       retryStrategy:
         backoff:
           duration: "1s"
@@ -280,8 +392,25 @@ spec:
                   value: '{{workflow.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{workflow.parameters.timeout-seconds}}'
-            template: deploy-cluster-run-deploy-cluster-slot
-    - name: deploy-cluster-run-deploy-cluster-lock
+                - name: can-ask
+                  value: "true"
+            template: deploy-cluster-gate-deploy-cluster-slot
+        - - name: approval
+            template: deploy-cluster-gate-approved
+            when: '{{steps.deploy-cluster.outputs.parameters.asks-approval}} == true'
+    - name: deploy-cluster-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: deploy-cluster-gate
+    - name: deploy-cluster-gate-deploy-cluster-lock
       inputs:
         parameters:
           - name: cluster
@@ -295,6 +424,12 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.deploy-cluster.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -327,11 +462,13 @@ spec:
                   value: '{{inputs.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
             template: deploy-cluster
       synchronization:
         mutexes:
           - name: change-{{workflow.parameters.cluster}}
-    - name: deploy-cluster-run-deploy-cluster-slot
+    - name: deploy-cluster-gate-deploy-cluster-slot
       inputs:
         parameters:
           - name: cluster
@@ -345,6 +482,12 @@ spec:
           - name: backups
           - name: binlogs
           - name: timeout-seconds
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.deploy-cluster.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -377,7 +520,9 @@ spec:
                   value: '{{inputs.parameters.binlogs}}'
                 - name: timeout-seconds
                   value: '{{inputs.parameters.timeout-seconds}}'
-            template: deploy-cluster-run-deploy-cluster-lock
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: deploy-cluster-gate-deploy-cluster-lock
       synchronization:
         semaphores:
           - configMapKeyRef:

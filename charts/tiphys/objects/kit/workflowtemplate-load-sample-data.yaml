@@ -41,7 +41,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: load-sample-data-run
+  entrypoint: load-sample-data-gate
   hooks:
     notify:
       expression: workflow.status == 'Failed' || workflow.status == 'Error'
@@ -120,6 +120,12 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -146,6 +152,8 @@ spec:
           - name: seed
           - name: parallel
           - name: replace
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: rows
@@ -184,6 +192,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/aside
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -193,7 +205,107 @@ spec:
         limit: "3"
         retryPolicy: Always
       timeout: "87600h"
-    - name: load-sample-data-run
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run load-sample-data on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: load-sample-data-gate
       retryStrategy:
         backoff:
           duration: "1s"
@@ -218,8 +330,25 @@ spec:
                   value: '{{workflow.parameters.parallel}}'
                 - name: replace
                   value: '{{workflow.parameters.replace}}'
-            template: load-sample-data-run-load-sample-data-slot
-    - name: load-sample-data-run-load-sample-data-lock
+                - name: can-ask
+                  value: "true"
+            template: load-sample-data-gate-load-sample-data-slot
+        - - name: approval
+            template: load-sample-data-gate-approved
+            when: '{{steps.load-sample-data.outputs.parameters.asks-approval}} == true'
+    - name: load-sample-data-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: load-sample-data-gate
+    - name: load-sample-data-gate-load-sample-data-lock
       inputs:
         parameters:
           - name: cluster
@@ -228,6 +357,12 @@ spec:
           - name: seed
           - name: parallel
           - name: replace
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.load-sample-data.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -250,11 +385,13 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: replace
                   value: '{{inputs.parameters.replace}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
             template: load-sample-data
       synchronization:
         mutexes:
           - name: change-{{workflow.parameters.cluster}}
-    - name: load-sample-data-run-load-sample-data-slot
+    - name: load-sample-data-gate-load-sample-data-slot
       inputs:
         parameters:
           - name: cluster
@@ -263,6 +400,12 @@ spec:
           - name: seed
           - name: parallel
           - name: replace
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.load-sample-data.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -285,7 +428,9 @@ spec:
                   value: '{{inputs.parameters.parallel}}'
                 - name: replace
                   value: '{{inputs.parameters.replace}}'
-            template: load-sample-data-run-load-sample-data-lock
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: load-sample-data-gate-load-sample-data-lock
       synchronization:
         semaphores:
           - configMapKeyRef:

@@ -283,7 +283,7 @@ spec:
               default: ''
               path: /tmp/outputs/go
           - name: needs-approval
-            description: Whether the run replaces tables of a production cluster.
+            description: Whether the run replaces production tables, or the cluster is protected.
             valueFrom:
               default: ''
               path: /tmp/outputs/needs-approval
@@ -455,6 +455,12 @@ spec:
                 name: tiphys-settings
                 key: clone-networks
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -482,6 +488,8 @@ spec:
           - name: skip-gtid
           - name: replace
           - name: request
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: verdict
@@ -502,6 +510,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/summary
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -743,7 +755,7 @@ spec:
         parameters:
           - name: approve
             default: "NO"
-            description: Replace the live tables, as the output `plan` describes?
+            description: Recover the tables, as the output `plan` describes?
             enum:
               - "YES"
               - "NO"
@@ -756,6 +768,13 @@ spec:
       suspend:
         duration: "2h"
     - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
       retryStrategy:
         backoff:
           duration: "1s"

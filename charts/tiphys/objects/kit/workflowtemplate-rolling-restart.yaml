@@ -66,7 +66,7 @@ spec:
         value: "false"
   artifactGC:
     strategy: Never
-  entrypoint: rolling-restart-run
+  entrypoint: rolling-restart-gate
   metrics:
     prometheus:
       - name: tiphys_runs_total
@@ -176,6 +176,12 @@ spec:
                 name: tiphys-settings
                 key: mysql-tls-verify
                 optional: true
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -205,6 +211,8 @@ spec:
           - name: app-verify-tls
           - name: allow-outage
           - name: dry-run
+          - name: can-ask
+            value: "false"
       outputs:
         parameters:
           - name: restarted
@@ -255,6 +263,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/summary
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -341,7 +353,107 @@ spec:
               failed: true
             template: tiphys-notify
             when: '{{workflow.status}} != Succeeded'
-    - name: rolling-restart-run
+    - metadata:
+        annotations:
+          cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
+          karpenter.sh/do-not-disrupt: "true"
+          tiphys.dev/size: steps
+        labels:
+          app.kubernetes.io/part-of: tiphys
+      name: drill-approval
+      activeDeadlineSeconds: 315360000
+      automountServiceAccountToken: true
+      container:
+        args:
+          - "--approve={{inputs.parameters.approve}}"
+        command:
+          - step
+          - drill-approval
+        env:
+          - name: TIPHYS_WORKFLOW
+            value: '{{workflow.name}}'
+          - name: TIPHYS_TEMPLATE_VERSION
+            value: "0.3.0"
+          - name: TIPHYS_MYSQL_TLS_VERIFY
+            valueFrom:
+              configMapKeyRef:
+                name: tiphys-settings
+                key: mysql-tls-verify
+                optional: true
+        image: '@IMAGE@'
+        resources:
+          limits:
+            cpu: "1"
+            memory: "512Mi"
+          requests:
+            cpu: "50m"
+            memory: "128Mi"
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+              - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+        volumeMounts:
+          - name: tiphys-scratch
+            mountPath: /tmp
+      inputs:
+        parameters:
+          - name: approve
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      timeout: "1m"
+    - name: approval-form
+      inputs:
+        parameters:
+          - name: approve
+            default: "NO"
+            description: Run rolling-restart on this protected cluster, with the parameters of this run?
+            enum:
+              - "YES"
+              - "NO"
+      outputs:
+        parameters:
+          - name: approve
+            valueFrom:
+              default: "NO"
+              supplied: {}
+      suspend:
+        duration: "2h"
+    - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: form
+            template: approval-form
+          - name: tiphys-notify
+            continueOn:
+              error: true
+              failed: true
+            template: tiphys-notify
+        - - name: answer
+            arguments:
+              parameters:
+                - name: approve
+                  value: '{{steps.form.outputs.parameters.approve}}'
+            template: drill-approval
+    - name: rolling-restart-gate
       retryStrategy:
         backoff:
           duration: "1s"
@@ -372,8 +484,25 @@ spec:
                   value: '{{workflow.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{workflow.parameters.dry-run}}'
-            template: rolling-restart-run-rolling-restart-slot
-    - name: rolling-restart-run-rolling-restart-lock
+                - name: can-ask
+                  value: "true"
+            template: rolling-restart-gate-rolling-restart-slot
+        - - name: approval
+            template: rolling-restart-gate-approved
+            when: '{{steps.rolling-restart.outputs.parameters.asks-approval}} == true'
+    - name: rolling-restart-gate-approved
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: request
+            template: approval
+        - - name: approved
+            template: rolling-restart-gate
+    - name: rolling-restart-gate-rolling-restart-lock
       inputs:
         parameters:
           - name: cluster
@@ -385,6 +514,12 @@ spec:
           - name: app-verify-tls
           - name: allow-outage
           - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.rolling-restart.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -413,11 +548,13 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
             template: rolling-restart
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
-    - name: rolling-restart-run-rolling-restart-slot
+    - name: rolling-restart-gate-rolling-restart-slot
       inputs:
         parameters:
           - name: cluster
@@ -429,6 +566,12 @@ spec:
           - name: app-verify-tls
           - name: allow-outage
           - name: dry-run
+          - name: can-ask
+      outputs:
+        parameters:
+          - name: asks-approval
+            valueFrom:
+              parameter: '{{steps.rolling-restart.outputs.parameters.asks-approval}}'
       retryStrategy:
         backoff:
           duration: "1s"
@@ -457,7 +600,9 @@ spec:
                   value: '{{inputs.parameters.allow-outage}}'
                 - name: dry-run
                   value: '{{inputs.parameters.dry-run}}'
-            template: rolling-restart-run-rolling-restart-lock
+                - name: can-ask
+                  value: '{{inputs.parameters.can-ask}}'
+            template: rolling-restart-gate-rolling-restart-lock
       synchronization:
         semaphores:
           - configMapKeyRef:

@@ -502,6 +502,12 @@ spec:
                 optional: true
           - name: TIPHYS_ARTIFACT_FOLDER
             value: '{{=trimPrefix(trim(trim(inputs.parameters[''s3-prefix'']), ''/'') + ''/'', ''/'')}}runs/{{workflow.name}}/{{workflow.uid}}'
+          - name: TIPHYS_CAN_ASK
+            value: '{{inputs.parameters.can-ask}}'
+          - name: TIPHYS_APPROVED_AT
+            value: '{{=workflow.outputs?.parameters?.[''approved-at''] ?? ''''}}'
+          - name: TIPHYS_RUN_SECONDS
+            value: '{{workflow.duration}}'
         image: '@IMAGE@'
         resources:
           limits:
@@ -534,6 +540,8 @@ spec:
                 name: tiphys-settings
                 key: s3-prefix
               default: ''
+          - name: can-ask
+            value: "false"
       outputs:
         artifacts:
           - name: report-html
@@ -594,6 +602,10 @@ spec:
             valueFrom:
               default: ''
               path: /tmp/outputs/report
+          - name: asks-approval
+            valueFrom:
+              default: "false"
+              path: /tmp/outputs/asks-approval
       retryStrategy:
         backoff:
           duration: "2s"
@@ -737,6 +749,13 @@ spec:
       suspend:
         duration: "2h"
     - name: approval
+      outputs:
+        parameters:
+          - name: approved-at
+            description: Time of the approval, if the run needed one.
+            globalName: approved-at
+            valueFrom:
+              parameter: '{{steps.form.finishedAt}}'
       retryStrategy:
         backoff:
           duration: "1s"
