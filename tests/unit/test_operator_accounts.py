@@ -57,4 +57,4 @@ def test_scratch_servers_get_a_short_grace_period_and_keep_the_sources_pod_spec(
     request = VerificationRequest("run", "ns", "shop", "b", "", "full", now())
     source = {"spec": {"podSpec": {"terminationGracePeriodSeconds": 600, "priorityClassName": "database"}}}
     pod_spec = scratch_cluster("verify-shop", "run", source, None, request)["spec"]["podSpec"]
-    assert pod_spec == {"terminationGracePeriodSeconds": 2, "priorityClassName": "database"}
+    assert pod_spec == {"terminationGracePeriodSeconds": 5, "priorityClassName": "database"}
