@@ -13,6 +13,7 @@ from steps.errors import StepError, Temporary, VerdictFail
 from steps.kube.client import Kube
 from steps.mysql import partial_revokes
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.mysql.held_gtids import held_gtids
 from steps.mysql.old_volumes import claim_of
 from steps.mysql.rejoin import why_not_rejoined
 from steps.mysql.restart_plan import Method, ServerInstance
@@ -21,7 +22,7 @@ from steps.mysql.waiting import ClusterSnapshot, wait_until
 from steps.polling import now, poll
 from steps.rebuild_member import volume
 from steps.rebuild_member.plan import NAME, describe_gtids
-from steps.rebuild_member.survey import held_gtids, missing_on
+from steps.rebuild_member.survey import missing_on
 
 LOOK_SECONDS = 1.0
 COMPARE_SECONDS = 60.0

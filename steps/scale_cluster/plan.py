@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from steps.mysql.election import choose_primary
 from steps.mysql.innodbcluster import claim_name, even_count_warning, pod_name
+from steps.mysql.old_volumes import MOST_SERVERS
 from steps.mysql.topology import Topology
 
 
@@ -57,6 +58,7 @@ class CurrentSize:
         claims: Names of the existing PersistentVolumeClaims.
         weights: Member weight by pod name. Needed only if the primary is removed.
         queued: Applier queue length by member ID. Needed only if the primary is removed.
+        unchecked: Claims whose data is not known to be on other members. Those of earlier servers are never deleted.
     """
 
     servers: int
@@ -65,6 +67,7 @@ class CurrentSize:
     claims: Sequence[str] = ()
     weights: Mapping[str, int] = field(default_factory=dict)
     queued: Mapping[str, int] = field(default_factory=dict)
+    unchecked: Sequence[str] = ()
 
 
 def describe(scale_plan: Plan, *, dry_run: bool) -> str:
@@ -131,7 +134,13 @@ def plan(
         actions.append(Action("remove-server", count, pod_name(cluster, count)))
     if delete_claims:
         deleted = {claim_name(cluster, ordinal) for ordinal in range(target, current.servers)}
-        deleted |= {name for name in current.claims if _is_surplus_claim(name, cluster, target)}
+        earlier = {claim_name(cluster, ordinal) for ordinal in range(max(target, current.servers), MOST_SERVERS)}
+        deleted |= earlier.intersection(current.claims).difference(current.unchecked)
+        warnings += [
+            f"the claim {name} is kept, because its data was never compared with the group's. If you do not need it, "
+            f"run: kubectl delete pvc {name}"
+            for name in sorted(earlier.intersection(current.unchecked))
+        ]
         actions += [Action("delete-claim", pod=name) for name in sorted(deleted)]
     return Plan(tuple(actions), tuple(refusals), tuple(warnings))
 
@@ -172,10 +181,3 @@ def next_primary(
     candidates = [m for m in topology.members if m.state == "ONLINE" and m.pod and m.pod not in removed]
     best = choose_primary(candidates, weights or {}, queued or {})
     return best.pod if best else ""
-
-
-def _is_surplus_claim(claim: str, cluster: str, servers: int) -> bool:
-    """Return whether a claim belongs to a server of `cluster` with an ordinal of at least `servers`."""
-    prefix = claim_name(cluster, 0)[:-1]
-    ordinal = claim.removeprefix(prefix)
-    return claim.startswith(prefix) and ordinal.isdecimal() and int(ordinal) >= servers

@@ -25,13 +25,14 @@ from steps.mysql import gitops, partial_revokes
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.election import applier_queues, election_weights
 from steps.mysql.innodbcluster import pod_name
-from steps.mysql.old_volumes import OldVolumes
+from steps.mysql.old_volumes import OldVolumes, claim_of
 from steps.mysql.set_primary import move_primary
 from steps.mysql.topology import Topology
 from steps.mysql.waiting import ClusterSnapshot, read_cluster, read_settled_cluster, wait_until
 from steps.options import dry_run as dry_run_option
 from steps.parameters import OBJECT_NAME
 from steps.polling import now
+from steps.scale_cluster import removal
 from steps.scale_cluster.plan import Action, CurrentSize, Plan, describe, plan
 
 NAME = "scale-cluster"
@@ -119,6 +120,9 @@ def scale_cluster(
         scale_plan = replace(scale_plan, refusals=(*before.pending.reasons(), *scale_plan.refusals))
     if any(action.kind == "move-primary" for action in scale_plan.actions):
         scale_plan = replace(scale_plan, refusals=(*before.cluster_set.switch_refusals(cluster), *scale_plan.refusals))
+    removed = [action.pod for action in scale_plan.actions if action.kind == "remove-server"]
+    data = removal.check(before, removed, credentials, delete_claims)
+    scale_plan = replace(scale_plan, refusals=(*scale_plan.refusals, *data.refusals))
     lock = cluster_lock.read(before.cluster)
     # Refuse if a different runbook holds the cluster lock, even if that runbook runs in this workflow.
     # Taking over another runbook's lock and releasing it would discard the rollback state stored in the lock.
@@ -136,6 +140,7 @@ def scale_cluster(
         for number, action in enumerate(scale_plan.actions, start=1):
             log("action-started", number=number, of=len(scale_plan.actions), what=str(action))
             if action.kind == "remove-server":
+                _secure_data(kube, cluster, credentials, action, delete_claims, timeout_seconds)
                 _check_again(kube, cluster, credentials, action, allow_outage)
             apply_action(kube, cluster, credentials, action, timeout_seconds)
     after = read_cluster(kube, cluster, credentials)
@@ -181,11 +186,20 @@ def _outputs(
 
 def _current(kube: Kube, snapshot: ClusterSnapshot) -> CurrentSize:
     spec = snapshot.cluster["spec"]
-    claims = [name_of(claim) for claim in kube.all("persistentvolumeclaims")]
+    claims = _claim_uids(kube)
+    annotations = snapshot.cluster["metadata"].get("annotations") or {}
     routers = int((spec.get("router") or {}).get("instances", 0))
     return CurrentSize(
-        servers=int(spec.get("instances", 1)), routers=routers, topology=snapshot.topology, claims=claims
+        servers=int(spec.get("instances", 1)),
+        routers=routers,
+        topology=snapshot.topology,
+        claims=list(claims),
+        unchecked=[name for name, uid in claims.items() if annotations.get(removal.checked_annotation(name)) != uid],
     )
+
+
+def _claim_uids(kube: Kube) -> dict[str, str]:
+    return {name_of(claim): str(claim["metadata"]["uid"]) for claim in kube.all("persistentvolumeclaims")}
 
 
 def _with_election_inputs(current: CurrentSize, credentials: Credentials, servers: int | None) -> CurrentSize:
@@ -225,6 +239,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
             goal = f"{cluster}: {action.count} Routers ready"
             wait(lambda snapshot: _routers_unmet(snapshot, action.count), goal)
         case "add-server":
+            kube.annotate("innodbclusters", cluster, {removal.checked_annotation(action.pod): None})
             kube.patch("innodbclusters", cluster, {"spec": {"instances": action.count}})
             old = OldVolumes.of(kube, kube.cluster(cluster), credentials, action.count)
 
@@ -246,6 +261,7 @@ def apply_action(kube: Kube, cluster: str, credentials: Credentials, action: Act
                 kube.delete("persistentvolumeclaims", action.pod)
             except NotFound:
                 log("claim-not-found", claim=action.pod)
+            kube.annotate("innodbclusters", cluster, {removal.checked_annotation(action.pod): None})
             # Deletion is asynchronous. The claim remains until the pod that uses it has been deleted.
             goal = f"{cluster}: claim {action.pod} deleted"
             wait_until(
@@ -288,6 +304,32 @@ def _check_again(kube: Kube, cluster: str, credentials: Credentials, action: Act
         # If a failover promoted the server that is about to be removed, switch the primary first.
         if new_action.kind == "move-primary":
             move_primary(kube, cluster, new_action.pod, credentials)
+
+
+def _secure_data(
+    kube: Kube, cluster: str, credentials: Credentials, action: Action, delete_claims: bool, timeout: float
+) -> None:
+    """Wait until the other members have applied the transactions of the server to remove, and record the result.
+
+    The record allows a retry or a later run to delete the server's claim.
+    """
+    pod, uid = action.pod, None
+    data = removal.check(read_settled_cluster(kube, cluster, credentials), [pod], credentials, delete_claims)
+    if data.refusals or (delete_claims and pod not in data.held):
+        reasons = "; ".join(data.refusals) or "the group has lost its quorum; run check-cluster"
+        raise Refused(f"{cluster}: stopped before the action '{action}': {reasons}.")
+    if pod in data.held:
+        wait_until(
+            kube,
+            cluster,
+            credentials,
+            lambda snapshot: removal.lagging(snapshot.topology, pod, data.held[pod], credentials),
+            what=f"{cluster}: the other members have the data of {pod}",
+            deadline=now() + timeout,
+            advice=f"{pod} was not removed. Run check-cluster, and run {NAME} again when the members have caught up.",
+        )
+        uid = _claim_uids(kube).get(claim_of(pod))
+    kube.annotate("innodbclusters", cluster, {removal.checked_annotation(pod): uid})
 
 
 def _routers_unmet(snapshot: ClusterSnapshot, count: int) -> str:

@@ -34,6 +34,7 @@ from steps.mysql.innodbcluster import (
     DRILLS_LABEL,
     ENVIRONMENT_LABEL,
     ClusterRequest,
+    claim_name,
     new_cluster,
     new_password,
     root_secret,
@@ -41,6 +42,7 @@ from steps.mysql.innodbcluster import (
     version_for,
 )
 from steps.mysql.innodbcluster import SCRATCH_LABEL as LABEL
+from steps.mysql.old_volumes import MOST_SERVERS
 from steps.mysql.quota import fit_quota
 from steps.mysql.scratch_tls import add_certificates
 from steps.mysql.source_spec import SourceSpec
@@ -286,8 +288,8 @@ def _remove_finalizer(kube: Kube, name: str) -> None:
 
 def _belongs(claim: Object, cluster: str) -> bool:
     labels = claim["metadata"].get("labels") or {}
-    stem, _, number = str(claim["metadata"]["name"]).rpartition("-")
-    return labels.get(CLUSTER_LABEL, cluster) == cluster and stem == f"datadir-{cluster}" and number.isdecimal()
+    names = {claim_name(cluster, ordinal) for ordinal in range(MOST_SERVERS)}
+    return labels.get(CLUSTER_LABEL, cluster) == cluster and claim["metadata"]["name"] in names
 
 
 def _delete(kube: Kube, resource: str, name: str) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from steps.mysql.topology import Member, Topology
 from steps.scale_cluster.plan import CurrentSize, plan
 from steps.scale_cluster.plan import describe as in_words
@@ -53,6 +55,18 @@ def test_only_surplus_claims_are_deleted_and_only_on_request() -> None:
         "delete volume claim datadir-demo-3 and its data",
         "delete volume claim datadir-demo-7 and its data",
     ]
+
+
+def test_claims_that_only_resemble_a_servers_claim_are_kept() -> None:
+    claims = ("datadir-demo-20260101", "datadir-demo-03", "datadir-demo-9", "datadir-demo-3-0", "datadir-demo-2-4")
+    assert actions(current(3, claims=claims), 3, None, delete_claims=True) == []
+
+
+def test_unchecked_claim_of_an_earlier_server_is_kept_with_a_warning() -> None:
+    claims = ("datadir-demo-3", "datadir-demo-4")
+    planned = plan(replace(current(3, claims=claims), unchecked=claims[1:]), 3, None, delete_claims=True)
+    assert [action.pod for action in planned.actions] == ["datadir-demo-3"]
+    assert ["kubectl delete pvc datadir-demo-4" in warning for warning in planned.warnings] == [True]
 
 
 def test_removal_with_a_missing_member_requires_allow_outage() -> None:
