@@ -47,7 +47,8 @@ def read(cluster: Object) -> ClusterLock | None:
 def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     """Lock a cluster by writing an entry to the lock journal and then annotating the InnoDBCluster.
 
-    A workflow that already holds the lock can call this again to update it.
+    A workflow that already holds the lock can call this again to update it. Another run's lock is replaced only if
+    `lock` stores it as its `suspended` lock.
 
     Raises:
         Refused: Another run holds the lock.
@@ -56,11 +57,10 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     """
     resource = kube.cluster(cluster)
     holder = read(resource)
-    if holder is not None and holder.workflow != lock.workflow:
+    if holder is not None and holder.workflow != lock.workflow and holder != lock.suspended:
         raise Refused(locked_message(cluster, holder))
     journal.add(kube, cluster, lock)
-    values = {key: value for key, value in lock.stored().items() if value or key == "before"}
-    annotations: dict[str, str | None] = {ANNOTATION: json.dumps(values, sort_keys=True)}
+    annotations: dict[str, str | None] = {ANNOTATION: _annotation(lock)}
     if SEEN_PRIMARY in (resource["metadata"].get("annotations") or {}):
         # The health check records the primary in the annotation `SEEN_PRIMARY` to detect failovers.
         # Clear the recorded primary, so that a deliberate switch by this run is not mistaken for a failover.
@@ -76,10 +76,16 @@ def acquire(kube: Kube, cluster: str, lock: ClusterLock) -> None:
     except StepError:
         journal.remove(kube, lock.workflow)
         raise
+    if holder is not None and holder.workflow != lock.workflow:
+        journal.remove(kube, holder.workflow)
+
+
+def _annotation(lock: ClusterLock) -> str:
+    return json.dumps({key: value for key, value in lock.stored().items() if value or key == "before"}, sort_keys=True)
 
 
 def release(kube: Kube, cluster: str, workflow: str) -> None:
-    """Release a workflow's cluster lock, if the workflow holds one.
+    """Release a workflow's cluster lock, if the workflow holds one. A lock that it took over is restored.
 
     The journal entry is removed before the annotation, because the annotation is what keeps other runs from starting.
 
@@ -94,7 +100,7 @@ def release(kube: Kube, cluster: str, workflow: str) -> None:
         if resource is None or lock is None or lock.workflow != workflow:
             return
         # Make the patch conditional on the resourceVersion, in case a new run has acquired the lock in the meantime.
-        patch = {"metadata": {"annotations": {ANNOTATION: None}}}
+        patch = {"metadata": {"annotations": {ANNOTATION: _annotation(lock.suspended) if lock.suspended else None}}}
         with suppress(NotFound):
             kube.patch("innodbclusters", cluster, patch, resource_version=str(resource["metadata"]["resourceVersion"]))
 

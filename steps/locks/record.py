@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
@@ -12,6 +13,8 @@ ANNOTATION = "tiphys.dev/drill"
 """The InnoDBCluster annotation in which the lock is stored."""
 SEEN_PRIMARY = "tiphys.dev/seen-primary"
 """Annotation with the primary seen by the last hourly health check. Locking the cluster removes the annotation."""
+WAITING_FOR, SUSPENDED = "waiting_for", "suspended"
+"""Keys in a lock's state. See :mod:`steps.locks.waiting_rollback`."""
 
 
 @dataclass(frozen=True)
@@ -32,6 +35,20 @@ class ClusterLock:
     since: str
     previous_state: dict[str, Any] = field(default_factory=dict)
     expires: str = ""
+
+    @property
+    def waiting_for(self) -> list[str]:
+        """Pods of the members without which the run's rollback cannot finish."""
+        pods = self.previous_state.get(WAITING_FOR)
+        return [str(pod) for pod in pods] if isinstance(pods, list) else []
+
+    @property
+    def suspended(self) -> ClusterLock | None:
+        """The lock that this one took over, and that is restored when this one is released."""
+        try:
+            return from_values(self.previous_state.get(SUSPENDED))
+        except TypeError:
+            return None
 
     def stored(self) -> dict[str, Any]:
         """Return the lock in its stored format, which every release can read."""
@@ -61,8 +78,22 @@ def read_annotation(cluster: Object) -> ClusterLock | None:
         return ClusterLock("", "", "")
 
 
+def rebuild_advice(cluster: str, pods: Sequence[str]) -> str:
+    """Return the sentences that name the members that are down, and the command that rebuilds the first one."""
+    return (
+        f"Not ONLINE: {', '.join(pods)}. If a member does not return and the group has a primary, run: tiphys submit "
+        f"rebuild-member -p cluster={cluster} -p member={pods[0]} -p accept=unreachable (this deletes the member's "
+        "data). Otherwise, run check-cluster."
+    )
+
+
 def held_message(cluster: str, lock: ClusterLock) -> str:
     """Return the refusal message for a cluster whose lock another run holds."""
+    if lock.waiting_for:
+        return (
+            f"Cluster {cluster} is locked by workflow {lock.workflow!r}, whose rollback the CronWorkflow reap finishes "
+            f"when all members are ONLINE. {rebuild_advice(cluster, lock.waiting_for).rstrip('.')}"
+        )
     holder = f"workflow {lock.workflow!r} since {lock.since}" if lock.workflow else "an unknown workflow"
     return (
         f"Cluster {cluster} is locked by {holder} (annotation {ANNOTATION}). Wait for that workflow to end. If it no "

@@ -13,6 +13,8 @@ from steps.kube import client
 from steps.kube.client import Kube
 from steps.kube.declared import with_declared
 from steps.locks.hold import HeldLock, hold_lock
+from steps.locks.record import SUSPENDED
+from steps.locks.waiting_rollback import after_rebuild
 from steps.log import log
 from steps.mysql.connection import Credentials, root_credentials
 from steps.mysql.gtid import GtidSet
@@ -127,7 +129,9 @@ def rebuild_member(
     resource = kube.cluster(cluster)
     pod = resolve_member(cluster, int(resource["spec"].get("instances", 1)), member)
     credentials = root_credentials(kube, resource)
-    state = {"member": pod, "claim_uid": claim_uid}
+    state: dict[str, object] = {"member": pod, "claim_uid": claim_uid}
+    if rollback := survey.rollback_waiting_for(resource, pod):
+        state[SUSPENDED] = rollback.stored()
     with hold_lock(kube, cluster, workflow, NAME, state=state, expires_after=timeout_seconds + CHECK_SECONDS) as held:
         if volume.is_in_service(kube, cluster, pod, claim_uid):
             _check_and_delete(kube, cluster, pod, credentials, held, claim_uid, accepted, planned)
@@ -140,6 +144,8 @@ def rebuild_member(
         )
         result.copy_partial_revokes(topology, pod, credentials)
         comparison = result.verify(topology, pod, credentials)
+        if rollback := held.lock.suspended:
+            held.save({SUSPENDED: after_rebuild(rollback, pod)})
     uuid = topology.views[pod].own_id
     lines = [
         f"{cluster}: {pod} is ONLINE on a new volume and in the metadata as {uuid}",
@@ -148,6 +154,9 @@ def rebuild_member(
         f"{comparison.summary()}; table contents were not compared",
         *(f"accepted loss: {loss}" for loss in saved.get("losses") or []),
     ]
+    if rollback:
+        outcome = "will be finished by reap, which then releases the lock" if held.lock.suspended else "is complete"
+        lines.append(f"the rollback of {rollback.workflow} {outcome}")
     log("member-rebuilt", member=pod, server_uuid=uuid)
     return RebuildMemberOutputs(uuid, "\n  ".join(lines))
 

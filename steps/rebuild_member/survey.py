@@ -7,24 +7,18 @@ from dataclasses import replace
 from steps.binlogs.divergence import MemberComparison, compare_members
 from steps.errors import StepError
 from steps.health.read_facts import beyond_primary
-from steps.kube.client import Kube
+from steps.kube.client import Kube, Object
 from steps.kube.pods import is_terminating, name_of
 from steps.locks.hold import lock_refusals
-from steps.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.locks.record import ClusterLock, read_annotation
+from steps.mysql.connection import SERVER_PORT, Credentials, session
 from steps.mysql.gtid import GtidSet
+from steps.mysql.held_gtids import held_gtids
 from steps.mysql.old_volumes import claim_of
 from steps.mysql.topology import Member, Topology, server_addresses
 from steps.mysql.waiting import ClusterSnapshot, read_cluster
 from steps.rebuild_member import volume
 from steps.rebuild_member.plan import Facts, donors
-
-ANSWER_SECONDS = 10.0
-"""Timeout for reading one server's GTID sets."""
-
-_RECEIVED_SQL = (
-    "SELECT received_transaction_set FROM performance_schema.replication_connection_status"
-    " WHERE channel_name = 'group_replication_applier'"
-)
 
 
 def read_facts(
@@ -89,18 +83,16 @@ def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Fact
     return replace(facts, own_comparison=_compare(topology, (primary, own), credentials))
 
 
-def held_gtids(address: str, pod: str, credentials: Credentials) -> GtidSet:
-    """Return the transactions that a server has executed, or has received from a group and not applied yet."""
-    timeouts = {"timeout": ANSWER_SECONDS, "read_timeout": ANSWER_SECONDS}
-    with session(address, SERVER_PORT, credentials, what=pod, **timeouts) as connection:
-        rows = [*query(connection, _RECEIVED_SQL), *query(connection, "SELECT @@global.gtid_executed")]
-    return GtidSet.parse(",".join(str(row[0]) for row in rows if row[0]))
-
-
 def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> GtidSet:
     """Return the transactions in `gtids` that the primary still lacks after a short wait for in-flight commits."""
     with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
         return GtidSet.parse(beyond_primary(connection, str(gtids)))
+
+
+def rollback_waiting_for(cluster: Object, pod: str) -> ClusterLock | None:
+    """Return the cluster lock if its run has failed and its rollback waits for `pod`. A rebuild may take it over."""
+    lock = read_annotation(cluster)
+    return lock if lock is not None and pod in lock.waiting_for else None
 
 
 def _compare(topology: Topology, members: tuple[Member, ...], credentials: Credentials) -> MemberComparison:
@@ -116,7 +108,8 @@ def _cluster_refusals(snapshot: ClusterSnapshot, pod: str, workflow: str) -> lis
         unregistered=tuple(name for name in snapshot.pending.unregistered if name != pod),
         unfinished=tuple(name for name in snapshot.pending.unfinished if name != pod),
     )
-    reasons = [*lock_refusals(snapshot.cluster, workflow), *pending.reasons()]
+    locked = [] if rollback_waiting_for(snapshot.cluster, pod) else lock_refusals(snapshot.cluster, workflow)
+    reasons = [*locked, *pending.reasons()]
     if is_terminating(snapshot.cluster):
         reasons.append(f"{snapshot.topology.cluster} is being deleted, so no new server would start")
     return reasons

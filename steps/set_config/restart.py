@@ -144,14 +144,8 @@ def bring_back(
     deleted: set[str] = set()
 
     def unmet(snapshot: ClusterSnapshot) -> str:
-        for pod in snapshot.servers:
-            if name_of(pod) not in deleted and _is_crashing(pod, identities):
-                log(
-                    "pod-deleted", pod=name_of(pod), why="its server does not start with the pod's copy of the settings"
-                )
-                kube.delete("pods", name_of(pod), uid=server_instance(pod).uid)
-                deleted.add(name_of(pod))
-                return f"{name_of(pod)} is being replaced"
+        if pod := replace_crashing(kube, snapshot, identities, deleted):
+            return f"{pod} is being replaced"
         missing = [name_of(pod) for pod in snapshot.servers if not is_ready(pod)]
         complete = snapshot.topology.is_whole and len(snapshot.servers) == snapshot.topology.expected
         return (
@@ -162,6 +156,17 @@ def bring_back(
 
     deadline = now() + seconds
     wait_until(kube, cluster, credentials, unmet, what=f"{cluster}: all members are ONLINE", deadline=deadline)
+
+
+def replace_crashing(kube: Kube, snapshot: ClusterSnapshot, identities: Mapping[str, str], deleted: set[str]) -> str:
+    """Delete one restarted pod whose server crashes and that is not yet in `deleted`. Return its name, or ""."""
+    for pod in snapshot.servers:
+        if name_of(pod) not in deleted and _is_crashing(pod, identities):
+            log("pod-deleted", pod=name_of(pod), why="its server does not start with the pod's copy of the settings")
+            kube.delete("pods", name_of(pod), uid=server_instance(pod).uid)
+            deleted.add(name_of(pod))
+            return name_of(pod)
+    return ""
 
 
 def _is_crashing(pod: Object, identities: Mapping[str, str]) -> bool:

@@ -15,11 +15,12 @@ from steps.log import log
 from steps.mysql import cluster_config
 from steps.mysql.cluster_config import StoredConfig
 from steps.mysql.connection import SERVER_PORT, Credentials, root_credentials, session
+from steps.mysql.down_members import suspend_rollback, wait_for_members
 from steps.mysql.option_file import same_value, settings_of
 from steps.mysql.restart_plan import START_SECONDS, server_instance
 from steps.mysql.topology import server_addresses
 from steps.set_config.apply import SavedVariable, differences, is_full, read_variables, restore_variables
-from steps.set_config.restart import bring_back, roll
+from steps.set_config.restart import replace_crashing, roll
 
 NAME = "set-config"
 """Name of the step. It is also stored in the `fault` field of the cluster lock."""
@@ -94,9 +95,7 @@ def undo(
         changes.append("spec.mycnf and the ConfigMap were restored")
     login = credentials or root_credentials(kube, kube.cluster(cluster))
     static = any(not variable.dynamic for variables in before.members.values() for variable in variables)
-    if static:
-        bring_back(kube, cluster, login, before.servers, START_SECONDS)
-    _on_each_member(kube, cluster, login, before, restore_variables)
+    _restore_members(kube, cluster, workflow, login, before, static)
     if static and (pods := _differing_pods(kube, cluster, login, before)):
         identities = {pod: instance.uid for pod, instance in _instances(kube, cluster).items()}
         roll(kube, cluster, login, pods, identities, workflow=workflow, stop_reason=stop_reason)
@@ -108,6 +107,32 @@ def undo(
     for line in changes:
         log("change-undone", what=line)
     return changes
+
+
+def _restore_members(
+    kube: Kube, cluster: str, workflow: str, user: Credentials, before: SavedConfig, static: bool
+) -> None:
+    """Restore the members' variables, first on those that respond. Raise StepError if a member stays down."""
+    failure = ""
+    try:
+        _on_each_member(kube, cluster, user, before, restore_variables)
+    except Temporary as error:
+        failure = str(error)
+    if not (static or failure):
+        return
+    deleted: set[str] = set()
+    down = wait_for_members(
+        kube,
+        cluster,
+        user,
+        START_SECONDS,
+        lambda snapshot: static and replace_crashing(kube, snapshot, before.servers, deleted),
+    )
+    others = replace(before, members={pod: saved for pod, saved in before.members.items() if pod not in down})
+    _on_each_member(kube, cluster, user, others, restore_variables)
+    if down:
+        stopped = suspend_rollback(kube, cluster, workflow, down, _remaining_differences(kube, cluster, user, others))
+        raise StepError(f"{stopped} {failure}".strip())
 
 
 def _instances(kube: Kube, cluster: str) -> dict[str, Any]:
@@ -140,9 +165,7 @@ def _on_each_member(
             rescue = f" ({RESCUE.format(pod=pod)})" if is_full(error) else ""
             failures.append(f"{pod}: {getattr(error, 'msg', '') or error}{rescue}")
     if failures:
-        raise Temporary(
-            f"These members could not be restored: {'; '.join(failures)}. The cluster stays locked. Try again."
-        )
+        raise Temporary(f"These members could not be restored: {'; '.join(failures)}. The cluster stays locked.")
     return results
 
 

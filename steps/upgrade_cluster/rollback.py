@@ -15,13 +15,15 @@ from steps.kube.client import Kube, Object
 from steps.kube.errors import Conflict, NotFound
 from steps.kube.pods import is_ready, name_of
 from steps.locks.cluster_lock import ClusterLock, read_annotation
+from steps.locks.record import rebuild_advice
 from steps.log import log
 from steps.mysql.connection import Credentials, root_credentials
+from steps.mysql.down_members import suspend_rollback, wait_for_members
 from steps.mysql.restart import restart
 from steps.mysql.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
 from steps.mysql.waiting import ClusterSnapshot, read_cluster, wait_until
 from steps.polling import now, poll
-from steps.upgrade_cluster.images import ROUTER_CONTAINER, has_run, resume_updates, tag, tags, template_tag
+from steps.upgrade_cluster.images import ROUTER_CONTAINER, has_run, resume_updates, tag, template_tag
 from steps.upgrade_cluster.version_path import Back
 
 ROLLBACK_FAILED = "THE ROLLBACK ALSO FAILED"
@@ -33,6 +35,7 @@ OPERATOR_SECONDS = 120.0
 MEMBER_SECONDS = 720.0
 """Time allowed for a member to rejoin the group after its pod was recreated."""
 ROUTERS_SECONDS = 300.0
+REVISION_LABEL = "controller-revision-hash"
 
 
 class RollbackNotPossible(Refused):
@@ -140,6 +143,8 @@ def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
         log("version-restored", cluster=cluster, version=old)
     wait_for_operator(kube, cluster, old, router, OPERATOR_SECONDS)
     changes += _delete_broken(kube, read_cluster(kube, cluster, credentials), old)
+    if down := wait_for_members(kube, cluster, credentials, MEMBER_SECONDS):
+        return [*changes, _finish_without(kube, cluster, lock, old, down)]
     changes += _restore_servers(kube, cluster, credentials, lock, old)
     wait_for_routers(kube, cluster, credentials, router or old, seconds=ROUTERS_SECONDS)
     # Re-enable rolling updates last, so that the StatefulSet does not start replacing pods during the rollback.
@@ -194,22 +199,29 @@ def _delete_broken(kube: Kube, snapshot: ClusterSnapshot, old: str) -> list[str]
     return changes
 
 
-def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: ClusterLock, old: str) -> list[str]:
-    def unmet(snapshot: ClusterSnapshot) -> str:
-        behind = [name for name, version in tags(snapshot.servers, SERVER_CONTAINER).items() if version != old]
-        ready = [name_of(pod) for pod in snapshot.servers if is_ready(pod)]
-        if snapshot.topology.is_whole and len(ready) == snapshot.topology.expected:
-            return ""
-        return (
-            f"the group is degraded or not ready ({snapshot.topology.summary()}; not yet rolled back: "
-            f"{', '.join(sorted(behind)) or 'none'})"
-        )
+def _finish_without(kube: Kube, cluster: str, lock: ClusterLock, old: str, down: list[str]) -> str:
+    """Finish a rollback while members are down, and return advice. Raise StepError if a pod must still be replaced.
 
-    goal, deadline = f"{cluster}: all members are ONLINE", now() + MEMBER_SECONDS
-    snapshot = wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
+    Replacing a pod now would risk the quorum, and the StatefulSet replaces every pod of another revision as soon as its
+    rolling updates are enabled.
+    """
+    revision = (kube.get("statefulsets", cluster).get("status") or {}).get("updateRevision")
+    outdated = [
+        f"pod {name_of(pod)} must be replaced"
+        for pod in kube.servers(cluster)
+        if tag(pod["spec"], SERVER_CONTAINER) != old or pod["metadata"]["labels"].get(REVISION_LABEL) != revision
+    ]
+    if outdated:
+        raise suspend_rollback(kube, cluster, lock.workflow, down, outdated)
+    resume_updates(kube, cluster)
+    log("upgrade-rolled-back", cluster=cluster, version=old)
+    return f"every pod has version {old}. {rebuild_advice(cluster, down).rstrip('.')}"
+
+
+def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: ClusterLock, old: str) -> list[str]:
     identities = {
         name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else SPARED
-        for pod in snapshot.servers
+        for pod in kube.servers(cluster)
     }
     remaining = [name for name, uid in identities.items() if uid != SPARED]
     if not remaining:

@@ -14,9 +14,11 @@ from mysql_group import ROOT, SETTINGS, Server
 from test_mysql_restart import Kubelet, leave, primary, started
 from waiting import eventually
 
-from steps.errors import BadParameters, Refused
+from steps.errors import BadParameters, Refused, StepError
 from steps.kube.client import Kube
 from steps.locks import cluster_lock
+from steps.locks.waiting_rollback import after_rebuild
+from steps.mysql import down_members
 from steps.mysql.cluster_config import EXTRA_KEY, StoredConfig, read
 from steps.mysql.connection import close, query
 from steps.mysql.topology import read_topology
@@ -336,6 +338,25 @@ def test_killed_run_is_resumed(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> N
 def test_killed_run_is_undone_by_the_exit_handler(pods: Pods, monkeypatch: pytest.MonkeyPatch) -> None:
     before = full_state(pods)
     interrupt_run(pods, monkeypatch)
+    undo.drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
+    assert full_state(pods) == before
+
+
+def test_rollback_restores_the_others_and_finishes_when_a_member_returns(
+    pods: Pods, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    before = full_state(pods)
+    interrupt_run(pods, monkeypatch)
+    sql(pods, "demo-2", "SET PERSIST max_connections = 300")
+    pods.kube.patch("pods", "demo-2", {"status": {"podIP": None}}, subresource="status")
+    for stall_seconds in (0.0, 3600.0):  # The second attempt does not wait again.
+        monkeypatch.setattr(down_members, "STALL_SECONDS", stall_seconds)
+        with pytest.raises(StepError, match="rebuild-member -p cluster=demo -p member=demo-2 -p accept=unreachable"):
+            undo.drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
+    assert values_on_members(pods, "max_connections") == [151, 151, 300] and read(pods.kube, "demo") == FILES
+    lock = cluster_lock.read(pods.kube.cluster("demo"))
+    assert lock is not None and lock.waiting_for == ["demo-2"] and after_rebuild(lock, "demo-2") is None
+    pods.report_running("demo-2")
     undo.drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
     assert full_state(pods) == before
 

@@ -15,12 +15,12 @@ from waiting import eventually
 from steps.errors import Refused, StepError
 from steps.kube.client import Kube
 from steps.locks import cluster_lock
-from steps.mysql import restart
+from steps.mysql import down_members, restart
 from steps.mysql.restart_plan import SERVER_CONTAINER
 from steps.mysql.topology import read_topology
 from steps.undo.step import drill_undo
-from steps.upgrade_cluster.images import STRATEGY_ANNOTATION, pause_updates, tags, template_tag
-from steps.upgrade_cluster.rollback import NAME, set_version
+from steps.upgrade_cluster.images import STRATEGY_ANNOTATION, pause_updates, tags, template_tag, updates_paused
+from steps.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_version, try_rollback
 from steps.upgrade_cluster.step import CheckUpgradeOutputs, UpgradeClusterOutputs, check_upgrade, upgrade_cluster
 
 RUN = "upgrade-1"
@@ -187,6 +187,34 @@ def test_interrupted_upgrade_is_rolled_back_by_the_exit_handler(platform: Platfo
     eventually(lambda: platform.version() == "9.7.6")
     kube.evict(chosen)
     eventually(lambda: tags(kube.servers("demo"), SERVER_CONTAINER).get(chosen) == "9.7.6", interval=0.2)
+    drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
+    assert_settled(kube, "9.7.4")
+
+
+@pytest.mark.parametrize("another_was_upgraded", [False, True])
+def test_rollback_does_not_wait_for_a_dead_member(
+    platform: Platform, monkeypatch: pytest.MonkeyPatch, another_was_upgraded: bool
+) -> None:
+    ensure_upgraded(platform)
+    kube = platform.kube
+    upgraded, dead = sorted(set(platform.servers) - {primary(kube)})
+    before = {"version": "9.7.4", "target": "9.7.5", "back": "in place", "servers": {}}
+    lock = cluster_lock.ClusterLock(RUN, NAME, cluster_lock.now(), before)
+    cluster_lock.acquire(kube, "demo", lock)
+    pause_updates(kube, "demo")
+    set_version(kube, "demo", "9.7.5", None)
+    if another_was_upgraded:
+        kube.patch("pods", upgraded, {"spec": {"containers": containers("9.7.5")}})
+    kube.patch("pods", dead, {"status": {"podIP": None}}, subresource="status")
+    with monkeypatch.context() as patch:
+        patch.setattr(down_members, "STALL_SECONDS", 0.0)
+        outcome = try_rollback(kube, "demo", lock)
+    stored = cluster_lock.read(kube.cluster("demo"))
+    paused = updates_paused(kube.get("statefulsets", "demo"))
+    platform.report_running(dead)
+    assert f"rebuild-member -p cluster=demo -p member={dead}" in outcome and platform.version() == "9.7.4"
+    assert outcome.startswith(ROLLBACK_FAILED) == paused == another_was_upgraded
+    assert stored is not None and stored.waiting_for == ([dead] if another_was_upgraded else [])
     drill_undo.function(namespace="tiphys", cluster="demo", workflow=RUN, keep_ledger=True)
     assert_settled(kube, "9.7.4")
 

@@ -18,10 +18,12 @@ from steps.kube.client import CLUSTER_LABEL, Kube
 from steps.kube.errors import NotFound
 from steps.kube.pods import is_terminating
 from steps.locks import cluster_lock, journal
+from steps.locks.waiting_rollback import waiting
 from steps.mysql.connection import query
 from steps.reap.step import reap
 from steps.rebuild_member import survey, volume
 from steps.rebuild_member.step import rebuild_member, rebuild_preflight
+from steps.scale_cluster import step as scale_step
 from steps.undo.step import drill_undo
 
 __all__ = ["shop"]
@@ -43,6 +45,7 @@ def kube(group, kube):
 def fresh(kube, group, shop, monkeypatch):
     monkeypatch.setattr(read_facts, "ERRANT_SECONDS", 0.0)  # No client writes during these tests.
     cluster_lock.release(kube, "demo", "rebuild-1")
+    cluster_lock.release(kube, "demo", "failed-1")
     kube.label("innodbclusters", "demo", {"tiphys.dev/environment": None})
     replace_volume(kube)
     catch_up(group)
@@ -301,3 +304,103 @@ def test_ready_pod_and_online_member_are_not_enough_without_correct_metadata(kub
                 rebuild(plan, seconds=10)
         finally:
             query(connection, *repair)
+
+
+def lock_for_rollback(kube, pods, others_done):
+    lock = waiting(cluster_lock.ClusterLock("failed-1", "set-config", "then", {"a": 1}), pods, others_done=others_done)
+    cluster_lock.acquire(kube, "demo", lock)
+    return lock
+
+
+def test_rollback_that_waits_for_another_member_blocks_the_rebuild(kube):
+    lock_for_rollback(kube, ["demo-1"], True)
+    with pytest.raises(Refused, match="rebuild-member -p cluster=demo -p member=demo-1"):
+        preflight()
+
+
+@pytest.mark.parametrize("ending", ["failure", "kill"])
+def test_unfinished_rebuild_gives_the_lock_back_to_the_rollback(kube, monkeypatch, ending):
+    lock = lock_for_rollback(kube, [POD], True)
+    if ending == "failure":
+        with pytest.raises(TimedOut):
+            rebuild(preflight())
+    else:
+        killed(monkeypatch, preflight(), CLAIMS)
+        assert cluster_lock.read(kube.cluster("demo")).workflow == "rebuild-1"
+        drill_undo.function(**TARGET, keep_ledger=True)
+    assert cluster_lock.read(kube.cluster("demo")) == lock
+
+
+@pytest.mark.parametrize(
+    ("pods", "others_done", "left"), [([POD], True, None), ([POD], False, []), (["demo-1", POD], True, ["demo-1"])]
+)
+def test_rebuild_releases_the_lock_only_if_it_completes_the_rollback(kube, pods, others_done, left):
+    lock = lock_for_rollback(kube, pods, others_done)
+    plan = preflight()
+    replace_volume(kube)
+    summary = rebuild(plan, seconds=120).summary
+    expected = None if left is None else waiting(lock, left, others_done=others_done)
+    assert (cluster_lock.read(kube.cluster("demo")), journal.entries(kube)) == (expected, [])
+    assert ("failed-1 is complete" if left is None else "finished by reap") in summary
+
+
+def scale_down(delete_claims=True, seconds=60, dry_run=False):
+    return scale_step.scale_cluster.function(
+        "tiphys", "demo", 2, None, delete_claims, True, dry_run, seconds, "scale-1"
+    )
+
+
+@pytest.fixture
+def applied(monkeypatch):
+    """The actions that scale-cluster applies. They are recorded and not carried out."""
+    actions = []
+    monkeypatch.setattr(scale_step, "apply_action", lambda *args: actions.append(f"{args[3].kind} {args[3].pod}"))
+    return actions
+
+
+def removal_record(kube):
+    return (kube.cluster("demo")["metadata"].get("annotations") or {}).get("tiphys.dev/removed-2")
+
+
+def test_scaling_down_waits_for_a_member_that_is_behind(kube, group, applied):
+    with group[1].connect() as blocker:
+        query(blocker, "FLUSH TABLES WITH READ LOCK")
+        sql(group[0], insert())
+        catch_up([group[0], group[2]])
+        with pytest.raises(TimedOut, match="demo-2 are not yet applied on demo-1.*demo-2 was not removed"):
+            scale_down(seconds=1)
+    assert applied == []
+    scale_down()
+    assert applied == [f"remove-server {POD}", f"delete-claim {CLAIM}"]
+    assert removal_record(kube) == volume.find_claim(kube, POD)["metadata"]["uid"]
+
+
+def test_unreachable_server_is_removed_only_if_its_claim_is_kept(kube, group, applied):
+    kube.annotate("innodbclusters", "demo", {"tiphys.dev/removed-2": "from-an-earlier-removal"})
+    with stopped(group, 2):
+        set_address(kube, POD, None)
+        with pytest.raises(Refused, match="nothing was changed: demo-2 does not respond.*omit delete-claims"):
+            scale_down()
+        scale_down(delete_claims=False)
+    assert (applied, removal_record(kube)) == ([f"remove-server {POD}"], None)
+
+
+def test_scaling_down_refuses_a_diverged_server(group, applied):
+    with stopped(group, 2):
+        on_secondary(group[2], f"SET gtid_next = '{next_gtid(group[2])}'", insert(), "SET gtid_next = AUTOMATIC")
+        sql(group[0], insert(2))
+        with pytest.raises(Refused, match="nothing was changed: the members have diverged"):
+            scale_down()
+    assert applied == []
+
+
+def test_scaling_down_refuses_a_server_with_errant_transactions(group, applied):
+    gtid = "cccccccc-cccc-cccc-cccc-cccccccccccc:1"
+    with stopped(group, 2):
+        on_secondary(group[2], *commit_empty(gtid))
+        try:
+            with pytest.raises(Refused, match=f"demo-2 has transactions that the group lacks .{gtid}"):
+                scale_down(delete_claims=False, dry_run=True)
+        finally:
+            sql(group[0], *commit_empty(gtid))
+    assert applied == []
