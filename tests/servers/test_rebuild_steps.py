@@ -19,6 +19,7 @@ from steps.kube.errors import NotFound
 from steps.kube.pods import is_terminating
 from steps.locks import cluster_lock, journal
 from steps.locks.waiting_rollback import waiting
+from steps.mysql import held_gtids
 from steps.mysql.connection import query
 from steps.reap.step import reap
 from steps.rebuild_member import survey, volume
@@ -240,13 +241,13 @@ def test_errant_transactions_are_discarded_only_as_far_as_the_plan_named_them(ku
 
 def test_extra_gtid_on_an_online_member_is_found_in_a_donor_and_in_the_result(kube, monkeypatch):
     # An ONLINE member would replicate a real transaction to the group, so inject the extra GTID into the query result.
-    real, extra = survey.query, [(f"{SOURCE}:9",)]
+    real, extra = held_gtids.query, [(f"{SOURCE}:9",)]
 
     def with_extra(connection, statement):
         return real(connection, statement) + (extra if connection.server_host == THREE[2] else [])
 
     plan = preflight()
-    monkeypatch.setattr(survey, "query", with_extra)
+    monkeypatch.setattr(held_gtids, "query", with_extra)
     with pytest.raises(Refused, match=f"demo-2 could be the donor.*{SOURCE}:9"):
         preflight(member="demo-1", accept="errant-transactions")
     replace_volume(kube)
