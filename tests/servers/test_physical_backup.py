@@ -45,7 +45,7 @@ from steps.physical.stored import DamagedObject
 from steps.physical.unpack import unpack
 from steps.prune_backups.retention import Decision
 from steps.restore.find_backup import find_backup as find_step
-from steps.restore.physical.recipient import remove_channels
+from steps.restore.physical.recipient import remove_channels, undo_replica_role
 from steps.restore.physical.seed import BACKUP_ANNOTATION
 from steps.restore.step import restore
 from steps.s3.inventory import list_uploads
@@ -252,6 +252,13 @@ def test_channels_of_the_source_are_removed_but_not_those_of_a_running_mysql_she
         left = query(connection, "SELECT channel_name FROM performance_schema.replication_connection_status")
         query(connection, "RESET REPLICA ALL")
     assert {channel for (channel,) in left} == shell
+
+
+def test_server_without_the_group_replication_plugin_has_no_replica_role_to_undo(stored, tmp_path):
+    unpack(stored, tmp_path / "data", 2, lambda size: None)
+    with clone_server(tmp_path / "copy", COPY, tmp_path / "data", PLAIN), session(COPY, 3306, ROOT) as connection:
+        assert not query(connection, "SHOW TABLES IN performance_schema LIKE 'replication_group_member_actions'")
+        undo_replica_role(connection)
 
 
 def test_unpacking_refuses_a_directory_that_is_not_empty(stored, tmp_path):

@@ -11,7 +11,7 @@ from steps.dumps.manifest import Manifest
 from steps.errors import StepError, Temporary
 from steps.log import log
 from steps.mysql.cluster_set import METADATA as METADATA
-from steps.mysql.cluster_set import read_cluster_set
+from steps.mysql.cluster_set import query_metadata, read_cluster_set
 from steps.mysql.connection import SERVER_PORT, Credentials, query, session
 from steps.mysql.operator_accounts import ARCHIVER, create_admin_statements, drop_statement, unused_generated_accounts
 from steps.restore.disabled_events import alter_event, read_events
@@ -93,7 +93,8 @@ def undo_replica_role(connection: Any) -> None:
     import mysql.connector
 
     actions = "SELECT name, event FROM performance_schema.replication_group_member_actions WHERE NOT enabled"
-    for action in query(connection, actions):
+    # The table does not exist until the operator has installed the Group Replication plugin on a new server.
+    for action in query_metadata(connection, actions):
         try:
             query(connection, "SET GLOBAL read_only = OFF")
             query(connection, "SELECT group_replication_enable_member_action(%s, %s)", action)
