@@ -12,6 +12,7 @@ from typing import Any
 from steps.backup.rate_limit import RateLimiter
 from steps.backup.small_files import SmallFiles
 from steps.backup.snapshot import Snapshot
+from steps.backup.table_versions import read_table_versions
 from steps.backup.workers import Reader, ReaderStopped, TableTask, TaskQueue
 from steps.backup.writer import BackupWriter
 from steps.dumps import ddl_writer, layout
@@ -55,6 +56,8 @@ class DumpOptions:
         histograms: The primary's histograms, which a secondary may lack.
         settings: The primary's settings, or None to record those of the source server.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+        allow_ddl: Whether to release the instance lock once the definitions are written. DDL on a table that is still
+            to be read then raises `SnapshotLost`.
     """
 
     name: str
@@ -70,6 +73,7 @@ class DumpOptions:
     histograms: Histograms = field(default_factory=dict)
     settings: SourceSettings | None = None
     cluster_spec: dict[str, Any] | None = None
+    allow_ddl: bool = False
 
 
 def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
@@ -178,14 +182,19 @@ def _write_all(
     bytes_per_chunk: int,
 ) -> None:
     work = TaskQueue(_tasks(catalog, names))
+    tables = [(schema.name, table.name) for schema in catalog for table in schema.tables]
+    versions = read_table_versions(snapshot.control, tables) if options.allow_ddl else None
     readers = [
-        Reader(connection, work, writer, bytes_per_chunk, options.pace, options.pod) for connection in snapshot.readers
+        Reader(connection, work, writer, bytes_per_chunk, options.pace, options.pod, versions)
+        for connection in snapshot.readers
     ]
     with ThreadPoolExecutor(max_workers=len(readers)) as pool:
         running = [pool.submit(reader.run) for reader in readers]
         try:
             _write_definitions(writer, snapshot, options, catalog, names)
-            # Check the instance lock regularly, so that losing it fails the backup at once instead of hours later.
+            if options.allow_ddl:
+                snapshot.unlock()
+            # Check the connection regularly, so that losing it fails the backup at once instead of hours later.
             while wait(running, LOCK_CHECK_SECONDS).not_done:
                 snapshot.check()
         except BaseException:

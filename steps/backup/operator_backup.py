@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
 from steps.backup import operator_files, operator_job, operator_manifest
 from steps.backup.operator_job import JobFailed, Timeouts
+from steps.backup.operator_locks import protect_members
 from steps.backup.operator_manifest import Origin
+from steps.backup.watchdog import SnapshotLost
 from steps.dumps import mysqlbackup
 from steps.dumps.catalog import OPERATOR_REQUESTS
 from steps.dumps.layout import InvalidDump, backup_prefix, dumps
@@ -112,7 +114,16 @@ def back_up_by_operator(
         source,
         cluster_spec,
     )
-    manifest, seconds = back_up(kube, bucket, settings, request, uuid_of=uuid_of, events=events, parallel=parallel)
+    manifest, seconds = back_up(
+        kube,
+        bucket,
+        settings,
+        request,
+        uuid_of=uuid_of,
+        events=events,
+        parallel=parallel,
+        protection=protect_members(topology, credentials, source.operator_accounts),
+    )
     if manifest.keyless:
         log(
             "keyless-tables-found",
@@ -132,6 +143,7 @@ def back_up(
     events: Mapping[tuple[str, str], str] | None = None,
     parallel: int,
     patience: Timeouts | None = None,
+    protection: AbstractContextManager[Callable[[], None]] | None = None,
 ) -> tuple[Manifest, float]:
     """Back up a cluster through the operator. Return the manifest and the duration in seconds.
 
@@ -139,20 +151,26 @@ def back_up(
         settings: Settings for `bucket`, including the access key that is passed to the operator.
         uuid_of: Returns the server UUID for a pod name, or an empty string if it is unknown.
         events: Status of each event on the primary, by (schema, name).
+        protection: The result of `protect_members`, which is active while the Job runs.
 
     Raises:
         StepError: The operator reported a failure, or the dump is damaged. A finished dump is kept.
         TimedOut: The backup did not start, or it stalled.
+        SnapshotLost: The dump blocked a member. Its MySQLBackup and its files are deleted.
     """
     started = time.monotonic()
     patience = patience or Timeouts()
-    obj = _find_own(kube, wanted) or _create(kube, bucket, settings, wanted)
-    name = str(obj["metadata"]["name"])
-    _create_s3_secret(kube, obj, settings)
-    # Write a marker object, so that prune-backups can delete the dump if this step is killed and never resumed.
-    bucket.put(f"{OPERATOR_REQUESTS}/{name}", dumps(origin_fields(kube.namespace)))
+    with ExitStack() as stack:
+        check = stack.enter_context(protection or nullcontext(lambda: None))
+        obj = _find_own(kube, wanted) or _create(kube, bucket, settings, wanted)
+        name = str(obj["metadata"]["name"])
+        _create_s3_secret(kube, obj, settings)
+        # Write a marker object, so that prune-backups can delete the dump if this step is killed and never resumed.
+        bucket.put(f"{OPERATOR_REQUESTS}/{name}", dumps(origin_fields(kube.namespace)))
+        protected = stack.pop_all()
     try:
-        pod = operator_job.wait_for_completion(kube, bucket, name, patience).pod
+        with protected:
+            pod = operator_job.wait_for_completion(kube, bucket, name, patience, check).pod
         server = uuid_of(pod) if pod else ""
         origin = Origin(
             wanted.cluster,
@@ -166,6 +184,12 @@ def back_up(
             wanted.cluster_spec,
         )
         manifest = _read_manifest(bucket, name) or _write_manifest(bucket, name, origin, parallel)
+    except SnapshotLost:
+        operator_job.delete_mysqlbackup(kube, name, patience)
+        # Delete even a finished dump, because it may have lost its lock before the end.
+        operator_files.remove_files(bucket, name)
+        bucket.delete(f"{OPERATOR_REQUESTS}/{name}")
+        raise
     except TimedOut as error:
         operator_job.delete_mysqlbackup(kube, name, patience)
         raise TimedOut(f"{error} {operator_files.remove_unfinished(bucket, name)}") from None

@@ -7,6 +7,7 @@ after 10 s (`backup_objects.py` in operator 9.1.0-2.2.2; `job_controller.go` in 
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -48,8 +49,13 @@ class JobFailed(StepError):
     """The operator's backup Job failed."""
 
 
-def wait_for_completion(kube: Kube, bucket: Bucket, name: str, patience: Timeouts) -> MySQLBackupStatus:
+def wait_for_completion(
+    kube: Kube, bucket: Bucket, name: str, patience: Timeouts, check: Callable[[], None] = lambda: None
+) -> MySQLBackupStatus:
     """Wait until a MySQLBackup is Completed, measuring progress by the size of the dump in the bucket.
+
+    Args:
+        check: Called after each read of the status. It raises an error to end the wait.
 
     Raises:
         JobFailed: The MySQLBackup failed permanently or was deleted.
@@ -62,6 +68,7 @@ def wait_for_completion(kube: Kube, bucket: Bucket, name: str, patience: Timeout
             current = MySQLBackupStatus.of(kube.get(PLURAL, name))
         except NotFound:
             raise JobFailed(f"MySQLBackup {name} was deleted while it was running.") from None
+        check()
         now = polling.now()
         if current.status != status:
             log("mysqlbackup-changed", name=name, status=current.status or "not started", source=current.source)

@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
+from steps.backup.watchdog import mark_sessions, watch_snapshot
 from steps.dumps.row_reader import SESSION_SQL
 from steps.errors import Temporary
 from steps.log import log
@@ -122,6 +123,7 @@ def take_snapshot(
     *,
     what: str,
     lock_timeout: float = LOCK_TIMEOUT_SECONDS,
+    watch: bool = False,
 ) -> Iterator[Snapshot]:
     """Hold a consistent snapshot of a server until the block ends.
 
@@ -130,6 +132,7 @@ def take_snapshot(
         readers: Number of snapshot connections. Fewer are used if the server commits too frequently.
         what: Name of the server, for messages.
         lock_timeout: Seconds to wait for running DDL.
+        watch: Whether to end the snapshot with `SnapshotLost` if it blocks the server. Set it for a live cluster.
 
     Raises:
         Temporary: The server is unreachable, DDL blocked the instance lock, or there was no gap between commits.
@@ -152,7 +155,9 @@ def take_snapshot(
         uuid, version, hostname, user, partial_revokes = query(
             control, "SELECT @@server_uuid, @@version, @@hostname, SUBSTRING_INDEX(USER(), '@', 1), @@partial_revokes"
         )[0]
-        _lock_instance(control, lock_timeout, what)
+        if watch:
+            stack.enter_context(watch_snapshot(address, port, credentials, what, mark_sessions([control, *workers])))
+        lock_instance(control, lock_timeout, what)
         locked_at = time.monotonic()
         status = _begin_between_commits(control, workers, what, exact=has_exact_log_status(str(version)))
         yield Snapshot(
@@ -223,7 +228,7 @@ def _begin_between_commits(control: Any, workers: list[Any], what: str, *, exact
     )
 
 
-def _lock_instance(control: Any, timeout: float, what: str) -> None:
+def lock_instance(control: Any, timeout: float, what: str) -> None:
     """Take the instance backup lock once no DDL is running. New DDL can run between attempts.
 
     Raises:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 import time
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
 
 import click
@@ -15,8 +16,10 @@ from steps.backup import operator_backup
 from steps.backup.dump import DumpOptions, write_backup
 from steps.backup.memory import plan_memory
 from steps.backup.physical import PhysicalOptions, require_key, write_physical_backup
+from steps.backup.primary_lock import block_ddl
 from steps.backup.rate_limit import RateLimiter
 from steps.backup.snapshot import LOCK_TIMEOUT_SECONDS, take_snapshot
+from steps.backup.watchdog import SnapshotLost
 from steps.binlogs.divergence import compare_members
 from steps.declare import option, parameter, step, target_options
 from steps.dumps.encryption import Keyring
@@ -37,12 +40,16 @@ from steps.mysql.operator_accounts import names_in_secrets
 from steps.mysql.source_spec import SourceSpec
 from steps.mysql.topology import QUEUES_SQL, Member, Topology, read_topology
 from steps.parameters import OBJECT_NAME, Text
+from steps.physical.monitor import DdlDelayed, DonorNeeded
+from steps.polling import poll
 from steps.s3.bucket import Bucket
 from steps.termination import fail_on_sigterm
 
 PATTERNS = Text("patterns of schemas and tables, separated by commas", "A-Za-z0-9_.,*?$`-", 1000, form="patterns")
 BYTES_PER_CHUNK = 64 * 1000 * 1000
 MEMORY_MIB = 256
+REJOIN_SECONDS = 1800
+"""Time that a physical backup waits for a member after it has released the donor for that member's clone."""
 
 
 @dataclass(frozen=True)
@@ -190,6 +197,14 @@ def backup(
                 cluster_spec=cluster_spec,
                 physical=method == PHYSICAL,
             )
+    except DonorNeeded as error:
+        # Delay the retry, which could otherwise occupy the donor again before the other server has cloned it.
+        log("backup-yielded", reason=str(error), next="wait until all members are ONLINE")
+        for _ in poll(REJOIN_SECONDS, interval=10):
+            with suppress(Temporary):
+                if read_topology(kube, cluster, credentials=credentials).is_whole:
+                    break
+        raise
     finally:
         bucket.close()
     return _outputs(manifest, seconds)
@@ -218,6 +233,9 @@ def back_up(
 ) -> tuple[Manifest, float]:
     """Back up a group with a known topology. Return the manifest and the duration in seconds.
 
+    The first attempt lets DDL run, unless it dumps the primary. If DDL ends that attempt, a second one makes DDL wait
+    on the primary.
+
     Args:
         selection: Schemas and tables to dump.
         parallel: Number of connections that read rows. Fewer are used if `memory` is too small.
@@ -228,7 +246,7 @@ def back_up(
         lock_timeout: Seconds to wait for running DDL.
         memory: Memory limit of the process, in MiB.
         cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
-        physical: Whether to write a physical backup, which ignores `selection`, `bytes_per_chunk` and `lock_timeout`.
+        physical: Whether to write a physical backup, which ignores `selection` and `bytes_per_chunk`.
 
     Raises:
         BadParameters: The memory limit is too small, or the server does not exist.
@@ -246,8 +264,54 @@ def back_up(
     if topology.primary is None or not topology.primary.address:
         raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")
     started = time.monotonic()
+    attempt = partial(
+        _attempt,
+        topology,
+        credentials,
+        bucket,
+        namespace,
+        selection,
+        readers=budget.readers,
+        bytes_per_chunk=bytes_per_chunk,
+        keyring=keyring,
+        server=server,
+        rate_limit=rate_limit,
+        lock_timeout=lock_timeout,
+        cluster_spec=cluster_spec,
+        physical=physical,
+    )
+    try:
+        manifest = attempt(is_second=False)
+    except (SnapshotLost, DdlDelayed) as error:
+        if not physical and choose_source(topology, {}, server) is topology.primary:
+            raise
+        log("backup-yielded", reason=str(error), next="start again, and make DDL wait on the primary")
+        manifest = attempt(is_second=True)
+    return manifest, time.monotonic() - started
+
+
+def _attempt(
+    topology: Topology,
+    credentials: Credentials,
+    bucket: Bucket,
+    namespace: str,
+    selection: Selection,
+    *,
+    readers: int,
+    bytes_per_chunk: int,
+    keyring: Keyring | None,
+    server: str,
+    rate_limit: float,
+    lock_timeout: float,
+    cluster_spec: dict[str, Any] | None,
+    physical: bool,
+    is_second: bool,
+) -> Manifest:
+    assert topology.primary is not None
     with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
         query(connection, SESSION_SQL)
+        if is_second and query(connection, "SELECT @@super_read_only")[0][0]:
+            raise Temporary(f"DDL cannot be delayed on {topology.primary.pod}, because it is read-only. Try again.")
         queues = {str(row[0]): int(row[1] or 0) + int(row[2] or 0) for row in query(connection, QUEUES_SQL)}
         events = read_enabled_events(connection)
         histograms = {} if physical else read_histograms(connection)
@@ -256,6 +320,9 @@ def back_up(
     source = choose_source(topology, queues, server)
     name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     log("backup-started", backup=name, source=source.pod, role=source.role, behind=queues.get(source.id, 0))
+    # On the primary, DDL that waits for a reader's table would block all queries on it. The instance lock avoids that.
+    must_block = is_second or (source is topology.primary and not physical)
+    ddl_lock = block_ddl(topology.primary, [source], credentials, lock_timeout) if must_block else nullcontext()
     if physical:
         if recovering := [member.pod for member in topology.members if member.state == "RECOVERING"]:
             raise Temporary(
@@ -270,14 +337,14 @@ def back_up(
             source.pod,
             source.address,
             require_key(keyring, namespace),
-            budget.readers,
+            readers,
             rate_limit,
             settings,
             cluster_spec,
             enabled_events=events,
         )
-        with read_lease(bucket, name, resumable=False):
-            return write_physical_backup(bucket, credentials, request), time.monotonic() - started
+        with read_lease(bucket, name, resumable=False), ddl_lock:
+            return write_physical_backup(bucket, credentials, request)
     options = DumpOptions(
         name,
         topology.cluster,
@@ -291,12 +358,14 @@ def back_up(
         histograms=histograms,
         settings=settings,
         cluster_spec=cluster_spec,
+        allow_ddl=True,
     )
     with (
         # Hold a lease on the backup. Without one, prune-backups deletes an unfinished backup after a day of no writes.
         read_lease(bucket, name, resumable=False),
+        ddl_lock,
         take_snapshot(
-            source.address, SERVER_PORT, credentials, budget.readers, what=source.pod, lock_timeout=lock_timeout
+            source.address, SERVER_PORT, credentials, readers, what=source.pod, lock_timeout=lock_timeout, watch=True
         ) as snapshot,
     ):
         log("snapshot-taken", begin=snapshot.begin.isoformat(), gtid_executed=snapshot.gtid_executed)
@@ -313,7 +382,7 @@ def back_up(
             tables=manifest.keyless,
             meaning="Group Replication will reject the rows of these tables during a restore",
         )
-    return manifest, time.monotonic() - started
+    return manifest
 
 
 def choose_source(topology: Topology, queues: dict[str, int], wanted: str = "") -> Member:

@@ -10,12 +10,18 @@ from threading import Condition
 from typing import Any
 
 from steps.backup.split_table import can_split, split_table
+from steps.backup.table_versions import TableLocks, Versions, table_changed
 from steps.backup.writer import BackupWriter
 from steps.dumps.key_ranges import KeyRange
 from steps.dumps.layout import Chunk
 from steps.dumps.row_reader import Block, TableSource, read_rows
 from steps.errors import StepError
-from steps.mysql.connection import translate_error
+from steps.mysql.connection import refuses_statement, translate_error
+
+SMALL_TASK_BYTES = 500_000
+"""Size above which a reader first releases the locks of its earlier tasks, because the task may take long."""
+
+_TABLE_DEFINITION_CHANGED = 1412
 
 
 class ReaderStopped(StepError):
@@ -65,6 +71,10 @@ class TaskQueue:
         for task in tasks:
             self.add(task)
 
+    @property
+    def is_empty(self) -> bool:
+        return not self._pending
+
     def add(self, task: Task) -> None:
         with self._changed:
             heapq.heappush(self._pending, (-task.weight, next(self._sequence), task))
@@ -105,6 +115,7 @@ class Reader:
         bytes_per_chunk: Approximate chunk size before compression.
         pace: Called with the size of each block of rows. It may sleep to limit the rate.
         where: Name of the source server, for error messages.
+        versions: The tables' versions in the snapshot. With them, DDL can run on tables that are not being read.
     """
 
     def __init__(
@@ -115,9 +126,11 @@ class Reader:
         bytes_per_chunk: int,
         pace: Callable[[int], None],
         where: str,
+        versions: Versions | None = None,
     ) -> None:
         self.connection, self.work, self.writer = connection, work, writer
         self.bytes_per_chunk, self.pace, self.where = bytes_per_chunk, pace, where
+        self._locks = TableLocks(connection, versions) if versions else None
 
     def run(self) -> None:
         """Process tasks until the queue is empty. An error also stops the other readers.
@@ -131,17 +144,12 @@ class Reader:
         task: Task | None = None
         try:
             while (task := self.work.take()) is not None:
-                if isinstance(task, ChunkTask):
-                    self.writer.chunk(
-                        task.chunk, self._rows(task.source, task.keys), _keys_for_manifest(task.source, task.keys)
-                    )
-                elif can_split(task.source):
-                    self._split(task)
+                if self._locks:
+                    self._process_beside_ddl(task, self._locks)
                 else:
-                    self.work.cut()
-                    whole = task.source.whole
-                    rows, manifest_keys = self._rows(task.source, whole), _keys_for_manifest(task.source, whole)
-                    self.writer.chunks(task.base, rows, self.bytes_per_chunk, manifest_keys)
+                    self._process(task)
+            if self._locks and not self.work.stopped:
+                self._locks.release()
         except mysql.connector.Error as error:
             self.work.stop()
             context = f"{self.where}, table {task.source.title}" if task else self.where
@@ -149,6 +157,36 @@ class Reader:
         except BaseException:
             self.work.stop()
             raise
+
+    def _process_beside_ddl(self, task: Task, locks: TableLocks) -> None:
+        import mysql.connector
+
+        table = (task.source.schema, task.source.table)
+        if task.weight > SMALL_TASK_BYTES:
+            locks.release()
+        locks.add(table)
+        try:
+            self._process(task)
+        except mysql.connector.Error as error:
+            if error.errno == _TABLE_DEFINITION_CHANGED:
+                raise table_changed(table) from error
+            if refuses_statement(error):
+                locks.release()  # Report DDL as the cause if there was any.
+            raise
+        locks.release(only_if_due=not self.work.is_empty)
+
+    def _process(self, task: Task) -> None:
+        if isinstance(task, ChunkTask):
+            self.writer.chunk(
+                task.chunk, self._rows(task.source, task.keys), _keys_for_manifest(task.source, task.keys)
+            )
+        elif can_split(task.source):
+            self._split(task)
+        else:
+            self.work.cut()
+            whole = task.source.whole
+            rows, manifest_keys = self._rows(task.source, whole), _keys_for_manifest(task.source, whole)
+            self.writer.chunks(task.base, rows, self.bytes_per_chunk, manifest_keys)
 
     def _split(self, task: TableTask) -> None:
         ranges = split_table(self.connection, task.source, task.rows, task.row_bytes, self.bytes_per_chunk)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -23,6 +24,9 @@ NO_CLIENT_LIMITS = (
 SERVER_PORT = 3306
 ROUTER_RW_PORT, ROUTER_RO_PORT = 6446, 6447
 """The Router's classic-protocol ports: read-write (to the primary) and read-only (round-robin to the secondaries)."""
+
+WORKFLOW_ATTRIBUTE = "tiphys_workflow"
+"""Connection attribute with the name of a step's workflow. A backup releases its locks for such a connection."""
 
 _UNAVAILABLE = frozenset(
     {2002, 2003, 2006, 2013, 2055, 1053, 1040, 1203, 3100, 3101, 1290, 1205, 1213, 1317, 3024, 3572}
@@ -107,6 +111,7 @@ def connect(
     timeouts: dict[str, Any] = {}
     if read_timeout is not None:
         timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
+    workflow = os.environ.get("TIPHYS_WORKFLOW")
     return Connection(
         trust=credentials.trust,
         is_router=port in (ROUTER_RW_PORT, ROUTER_RO_PORT),
@@ -120,6 +125,7 @@ def connect(
         ssl_disabled=not tls,
         allow_local_infile=local_infile,
         charset="utf8mb4",
+        conn_attrs={WORKFLOW_ATTRIBUTE: workflow} if workflow else {},
         **timeouts,
     )
 

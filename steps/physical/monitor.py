@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.errors import Refused, StepError, Temporary
+from steps.errors import Refused, Temporary
 from steps.mysql.connection import query, quoted
+from steps.mysql.primary_change import is_primary_lost
 from steps.physical.protocol import Stage
 from steps.physical.recorder import Recorder
 from steps.report.text import join_names
@@ -16,7 +17,7 @@ STALL_SECONDS = 20.0
 
 While an upload is stalled, DDL on the table being sent is blocked. The donor itself gives up after 60 s.
 """
-BLOCKED_SECONDS = 60.0
+BLOCKED_SECONDS = 20.0
 """Maximum time that the backup may block a statement on the donor.
 
 On a secondary, a blocked statement also delays the applier.
@@ -53,6 +54,14 @@ and the ID of a thread that is altering a table.
 If the server keeps no error statistics, each recovering member counts as a refused request. Blocked threads are read
 from `information_schema`, because the Performance Schema's process list does not show waits for a clone.
 """
+
+
+class DonorNeeded(Temporary):
+    """The backup was aborted so that another server can clone the donor."""
+
+
+class DdlDelayed(Temporary):
+    """The backup was aborted because it blocked DDL on the donor."""
 
 
 def check_donor(connection: Any, what: str) -> None:
@@ -103,8 +112,7 @@ class Monitor:
             )
         refused_clones, lsn, blocked, altering = self._read()
         if stages and refused_clones > self._refused_clones:
-            # Fail permanently, because a retry could occupy the donor again before the waiting server has cloned it.
-            raise StepError(
+            raise DonorNeeded(
                 f"The backup was aborted because another server needs to clone {what}, which can serve only one "
                 "clone at a time. Run the backup again when all members are ONLINE."
             )
@@ -120,10 +128,12 @@ class Monitor:
                     f"The backup was aborted because {what} had to keep more than {limit / 2**20:,.0f} MiB of redo in "
                     "its data volume. Back up when there are fewer writes, raise parallel, or use method=tiphys."
                 )
+        if blocked is not None and is_primary_lost(self._connection):
+            raise Temporary(f"The backup was aborted because it blocked the applier of {what} during a failover.")
         if blocked is None or blocked != self._blocked[0]:
             self._blocked = (blocked, now)
         elif now - self._blocked[1] > BLOCKED_SECONDS:
-            raise Temporary(
+            raise DdlDelayed(
                 f"The backup was aborted because it delayed a DDL statement on {what} for {BLOCKED_SECONDS:.0f} s. "
                 "Run it again after the schema change."
             )

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from steps.backup.table_versions import read_storage
 from steps.dumps import ddl_writer
 from steps.dumps.columns import as_text
 from steps.dumps.ddl_reader import Statement
@@ -30,13 +29,10 @@ from steps.verify_backup.definitions import read_collations, show_definition
 _USER_COLUMNS = f"information_schema.columns WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
 _VIRTUAL = f"SELECT table_schema, table_name, column_name FROM {_USER_COLUMNS} AND extra LIKE 'VIRTUAL GENERATED%'"
 _SECOND_PASSWORD = "SELECT user, host FROM mysql.user WHERE user_attributes->'$.additional_password' IS NOT NULL"
-_STORAGE = "SELECT name, table_id, total_row_versions FROM information_schema.innodb_tables"
 _COLUMNS = (
     "SELECT table_schema, table_name, SUM(CRC32(CONCAT_WS(',', ordinal_position, HEX(column_name), HEX(column_type))))"
     f" FROM {_USER_COLUMNS} GROUP BY 1, 2"
 )
-_ENCODED = re.compile(r"@(?:[0-9a-f]{4}|..)")
-"""Matches an escaped character, such as ``@002d``, in the file name encoding that InnoDB uses for table names."""
 
 
 class ObjectName(NamedTuple):
@@ -142,12 +138,6 @@ def read_versions(connection: Any, tables: Iterable[ObjectName]) -> dict[ObjectN
     """
     query(connection, SESSION_SQL)
     columns = {(as_text(schema), as_text(table)): int(total) for schema, table, total in query(connection, _COLUMNS)}
-    storage: dict[tuple[str, ...], set[tuple[Any, ...]]] = defaultdict(set)
-    for row in query(connection, _STORAGE):
-        parts = as_text(row[0]).lower().partition("#p#")[0].split("/")
-        storage[tuple(_ENCODED.sub("?", part.removesuffix("@@@")) for part in parts)].add(row)
-
-    def storage_of(name: ObjectName) -> frozenset[tuple[Any, ...]]:
-        return frozenset(storage[tuple(re.sub(r"[^0-9A-Za-z_]", "?", part).lower() for part in name[1:])])
-
-    return {name: TableVersion(columns.get(name[1:]), storage_of(name)) for name in tables}
+    names = {name: (name.schema, name.name) for name in tables}
+    storage = read_storage(connection, names.values())
+    return {name: TableVersion(columns.get(table), storage[table]) for name, table in names.items()}

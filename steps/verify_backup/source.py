@@ -110,7 +110,13 @@ def read_source(
     """
     try:
         with take_snapshot(
-            server.address, SERVER_PORT, credentials, parallel, what=server.pod, lock_timeout=LOCK_TIMEOUT_SECONDS
+            server.address,
+            SERVER_PORT,
+            credentials,
+            parallel,
+            what=server.pod,
+            lock_timeout=LOCK_TIMEOUT_SECONDS,
+            watch=True,
         ) as snapshot:
             inventory = read_inventory(snapshot.control, selection)
             versions = read_versions(snapshot.control, inventory.tables)

@@ -25,7 +25,7 @@ from backup_server import standalone_server as standalone_server  # Imported as 
 from mysql_group import ROOT, Server
 from waiting import eventually
 
-from steps.backup import dump
+from steps.backup import dump, watchdog
 from steps.backup import snapshot as dump_snapshot
 from steps.backup.memory import FIXED_MIB
 from steps.backup.snapshot import take_snapshot
@@ -211,19 +211,21 @@ def test_ddl_is_blocked_during_a_backup_but_writes_are_not(slow: Any, bucket: Bu
     query(slow, "ALTER TABLE slow.slow ADD COLUMN c INT")
 
 
-def test_backup_fails_if_the_instance_lock_is_lost(slow: Any, bucket: Bucket) -> None:
+def test_backup_fails_if_the_instance_lock_is_lost_and_a_table_changes(
+    slow: Any, bucket: Bucket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watchdog, "BLOCKED_SECONDS", 0.5)
     before = set(bucket.keys("backups/"))
     pausing, thread, result = start_paused_backup(bucket)
     try:
-        held = query(
-            slow,
+        holders = (
             "SELECT t.processlist_id FROM performance_schema.metadata_locks l JOIN performance_schema.threads t"
-            " ON t.thread_id = l.owner_thread_id WHERE l.object_type = 'BACKUP LOCK' AND l.lock_type = 'SHARED'",
+            " ON t.thread_id = l.owner_thread_id WHERE l.object_type = 'BACKUP LOCK' AND l.lock_type = 'SHARED'"
         )
-        assert len(held) == 1
-        query(slow, f"KILL {held[0][0]}")
+        eventually(lambda: len(query(slow, holders)) == 1, "the definitions to be written")
+        query(slow, f"KILL {query(slow, holders)[0][0]}")
         query(slow, "SET SESSION lock_wait_timeout = 60")
-        query(slow, "CREATE TABLE slow.later (id INT PRIMARY KEY)")
+        query(slow, "TRUNCATE slow.slow")
     finally:
         pausing.resume.set()
         thread.join()

@@ -302,7 +302,7 @@ def test_backup_gives_way_if_another_server_needs_the_donor(original, bucket, mo
     at_stage(monkeypatch, Stage.PAGE_COPY, member_asks)
     with pytest.raises(StepError, match="another server needs to clone") as raised:
         take(bucket, cluster="yields")
-    assert raised.value.exit_code == 1 and not leftovers(bucket, "yields")
+    assert raised.value.exit_code == 75 and not leftovers(bucket, "yields")
 
 
 def test_stalled_upload_releases_the_donor_before_the_upload_returns(original, bucket, monkeypatch):
