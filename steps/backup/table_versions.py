@@ -9,16 +9,16 @@ import re
 import time
 from collections import defaultdict
 from collections.abc import Iterable
+from contextlib import closing
 from typing import Any
 
 from steps.backup.watchdog import SnapshotLost
 from steps.dumps.columns import as_text
-from steps.dumps.table_definition import read_exact_definition
-from steps.mysql.connection import query
+from steps.mysql.connection import query, quoted
 
 Table = tuple[str, str]
 Storage = frozenset[tuple[Any, ...]]
-Versions = dict[Table, tuple[list[str], Storage]]
+Versions = dict[Table, tuple[list[bytes], Storage]]
 
 READ_TO_CHECK_RATIO = 10
 """Minimum ratio of reading time to checking time. A check scans all of InnoDB's tables, so small tables share one."""
@@ -49,16 +49,18 @@ def read_table_versions(connection: Any, tables: Iterable[Table]) -> Versions:
     return {table: (_columns(connection, table), ids) for table, ids in read_storage(connection, tables).items()}
 
 
-def _columns(connection: Any, table: Table) -> list[str]:
+def _columns(connection: Any, table: Table) -> list[bytes]:
     import mysql.connector
 
     try:
-        definition = read_exact_definition(connection, *table)
+        with closing(connection.cursor(raw=True)) as cursor:  # A definition need not be valid UTF-8.
+            cursor.execute(f"SHOW CREATE TABLE {'.'.join(map(quoted, table))}")
+            definition = bytes(cursor.fetchall()[0][1])
     except mysql.connector.Error as error:
         if error.errno not in _NO_SUCH_TABLE:
             raise
         return []
-    return [line.removesuffix(",") for line in definition.split("\n") if line.startswith("  `")]
+    return [line.removesuffix(b",") for line in definition.split(b"\n") if line.startswith(b"  `")]
 
 
 def table_changed(table: Table) -> SnapshotLost:

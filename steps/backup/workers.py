@@ -196,7 +196,8 @@ class Reader:
                 raise ReaderStopped("Another connection of this backup failed.")
             self.work.add(ChunkTask(task.source, Chunk(task.base, number, False), keys, rows * task.row_bytes))
             number, keys, rows = number + 1, next_keys, next_rows
-        self.work.add(ChunkTask(task.source, Chunk(task.base, number, True), keys, rows * task.row_bytes))
+        weight = rows * task.row_bytes if number else task.weight
+        self.work.add(ChunkTask(task.source, Chunk(task.base, number, True), keys, weight))
         self.work.cut()
 
     def _rows(self, source: TableSource, keys: KeyRange) -> Iterator[Block]:

@@ -6,7 +6,7 @@ from typing import Any
 
 from steps.errors import Refused, Temporary
 from steps.mysql.connection import query, quoted
-from steps.mysql.primary_change import is_primary_lost
+from steps.mysql.primary_change import is_primary_lost, is_switching_over
 from steps.physical.protocol import Stage
 from steps.physical.recorder import Recorder
 from steps.report.text import join_names
@@ -128,6 +128,8 @@ class Monitor:
                     f"The backup was aborted because {what} had to keep more than {limit / 2**20:,.0f} MiB of redo in "
                     "its data volume. Back up when there are fewer writes, raise parallel, or use method=tiphys."
                 )
+        if is_switching_over(self._connection):
+            raise Temporary(f"The backup was aborted because a switchover would wait for its clone of {what}.")
         if blocked is not None and is_primary_lost(self._connection):
             raise Temporary(f"The backup was aborted because it blocked the applier of {what} during a failover.")
         if blocked is None or blocked != self._blocked[0]:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 import pytest
 from backup_server import unique_cluster
 from mysql_group import ROOT, THREE, mysql_group
+from physical_help import KEY, at_stage
 from platform_help import own_subnet
 from recovery_help import empty
 from waiting import eventually
@@ -19,6 +20,7 @@ from steps.backup.rate_limit import RateLimiter
 from steps.backup.snapshot import take_snapshot
 from steps.backup.step import back_up
 from steps.backup.watchdog import SnapshotLost
+from steps.dumps.encryption import Keyring
 from steps.dumps.layout import backup_prefix
 from steps.dumps.server_schema import Selection
 from steps.dumps.source import S3Source
@@ -26,6 +28,8 @@ from steps.errors import Temporary
 from steps.mysql.connection import Credentials, query, session
 from steps.mysql.gtid import GtidSet
 from steps.mysql.topology import majority_topology, read_views
+from steps.physical import monitor
+from steps.physical.protocol import Stage
 from steps.restore.load import restore_from
 from steps.restore.rows import Target
 from steps.verify_backup import source as verify_source
@@ -206,15 +210,16 @@ def second_attempt(backup, monkeypatch):
         yield
 
 
-def test_second_attempt_makes_ddl_wait_on_the_primary(shop, backup, second_server, monkeypatch):
-    with second_attempt(backup, monkeypatch):
+def test_second_attempt_makes_only_ddl_wait_on_the_primary(shop, backup, second_server, monkeypatch):
+    statements = SWAP, "ALTER TABLE shop.big DROP COLUMN v", "TRUNCATE shop.parts"
+    with ThreadPoolExecutor(3) as pool, second_attempt(backup, monkeypatch):
         expected = gtids(PRIMARY), contents(PRIMARY)
-        with pytest.raises(Temporary, match="Lock wait timeout"):
-            sql(PRIMARY, "SET lock_wait_timeout = 1", SWAP)
-        sql(PRIMARY, "INSERT INTO shop.a (id) VALUES (0)")
+        running = [pool.submit(sql, PRIMARY, statement) for statement in statements]
+        eventually(lambda: len(sql(PRIMARY, WAITING)) == 3, "the DDL to wait")
+        sql(PRIMARY, "DELETE FROM shop.a", "DELETE FROM shop.big", "DELETE FROM shop.parts")
         wait_until_applied()
+    assert [future.result() for future in running] == [[]] * 3
     assert backup.restored(second_server) == expected
-    sql(PRIMARY, "SET lock_wait_timeout = 30", SWAP)
 
 
 def test_ddl_of_a_runbook_does_not_wait_for_the_second_attempt(shop, backup, second_server, monkeypatch):
@@ -313,3 +318,66 @@ def test_source_with_a_blocked_applier_replaces_a_killed_primary(backup, tmp_pat
         with pytest.raises(Temporary):
             _ = backup.manifest
         assert not backup.folders
+
+
+@pytest.fixture
+def cloning_group(tmp_path):
+    addresses = [f"{own_subnet(98)}.{number}" for number in (31, 32, 33)]
+    with mysql_group(tmp_path, addresses) as servers:
+        for address in addresses:
+            install = "INSTALL PLUGIN clone SONAME 'mysql_clone.so'"
+            restore = "SET GLOBAL super_read_only = @old"
+            sql(address, "SET @old = @@super_read_only, GLOBAL super_read_only = OFF", install, restore)
+        sql(addresses[0], *SHOP)
+        wait_until_applied(addresses[1], addresses[0])
+        yield servers
+
+
+def physical_backup(servers, bucket, pod):
+    arguments = topology_of([server.address for server in servers]), ROOT, bucket, "tiphys", Selection()
+    return back_up(*arguments, parallel=1, keyring=Keyring.read(KEY), physical=True, server=pod)[0]
+
+
+@pytest.mark.soak
+def test_physical_backup_that_blocks_the_applier_starts_again_and_delays_ddl(cloning_group, bucket, monkeypatch):
+    primary, source, _ = (server.address for server in cloning_group)
+    monkeypatch.setattr(monitor, "BLOCKED_SECONDS", 0.1)
+    locked = []
+
+    def add_index():
+        locked.append(bool(sql(primary, LOCKED)))
+        if not locked[-1]:
+            sql(primary, "ALTER TABLE shop.a ADD INDEX (x)")
+            wait_until_applied(source, primary)
+
+    at_stage(monkeypatch, Stage.PAGE_COPY, add_index)
+    manifest = physical_backup(cloning_group, bucket, "member-1")
+    assert (locked, GtidSet.parse(manifest.gtid_executed)) == ([False, True], gtids(primary))
+
+
+@pytest.mark.soak
+def test_switchover_does_not_wait_for_a_physical_backup_of_the_primary(cloning_group, bucket, monkeypatch):
+    primary, other, _ = (server.address for server in cloning_group)
+    at_stage(monkeypatch, Stage.PAGE_COPY, lambda: switch_to(other, primary))
+    with pytest.raises(Temporary, match="switchover"):
+        physical_backup(cloning_group, bucket, "member-0")
+    assert sql(other, "SELECT @@super_read_only") == [(0,)]
+
+
+@pytest.mark.soak
+def test_physical_backup_releases_a_blocked_applier_if_the_primary_is_killed(cloning_group, bucket, monkeypatch):
+    primary, source, _ = (server.address for server in cloning_group)
+    monkeypatch.setattr(monitor, "BLOCKED_SECONDS", 600)
+    sql(source, "SET GLOBAL group_replication_member_weight = 90")
+
+    def fail_over():
+        sql(primary, "ALTER TABLE shop.a ADD INDEX (x)")
+        waiting = "SELECT 1 FROM information_schema.processlist WHERE state RLIKE '^(altering table|Waiting for clone)'"
+        eventually(lambda: sql(source, waiting), "the applier to wait")
+        cloning_group[0].kill()
+        eventually(lambda: sql(source, "SELECT @@super_read_only") == [(0,)], "the failover", 120, 0.5)
+
+    at_stage(monkeypatch, Stage.PAGE_COPY, fail_over)
+    with pytest.raises(Temporary, match="during a failover"):
+        physical_backup(cloning_group, bucket, "member-1")
+    sql(source, "INSERT INTO shop.a (id) VALUES (0)")

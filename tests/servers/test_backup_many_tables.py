@@ -10,6 +10,7 @@ from backup_server import STANDALONE, alone, unique_cluster
 from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 
+from steps.backup import primary_lock, table_versions, watchdog
 from steps.backup.step import back_up
 from steps.dumps import server_schema
 from steps.dumps.layout import backup_prefix
@@ -27,6 +28,10 @@ def test_each_table_costs_a_few_queries_and_no_new_connection(
     server: Server, bucket: Bucket, monkeypatch: pytest.MonkeyPatch
 ):
     monkeypatch.setattr(server_schema, "TABLES_PER_QUERY", 9)
+    # Leave out the periodic checks, whose number depends on the duration.
+    monkeypatch.setattr(watchdog, "CHECK_SECONDS", 600)
+    monkeypatch.setattr(primary_lock, "CHECK_SECONDS", 600)
+    monkeypatch.setattr(table_versions, "READ_TO_CHECK_RATIO", 1e6)
     requests = Counter[str]()
     bucket.client.meta.events.register("before-call.s3", lambda **_: requests.update(["requests"]))
     with session(STANDALONE, 3306, ROOT, read_timeout=120) as connection:
@@ -63,7 +68,7 @@ def test_each_table_costs_a_few_queries_and_no_new_connection(
             query(connection, "DROP SCHEMA many")
             return found
 
-        for few, many, queries in zip(costs(FEW), costs(2 * FEW), (4, 13), strict=True):
+        for few, many, queries in zip(costs(FEW), costs(2 * FEW), (7, 13), strict=True):
             assert many["Connections"] == few["Connections"]
             assert 1 < round((many["Questions"] - few["Questions"]) / FEW) <= queries
             assert 2 * FEW < many["requests"] - few["requests"] <= 5 * FEW

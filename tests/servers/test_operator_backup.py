@@ -8,6 +8,7 @@ import hashlib
 import json
 import signal
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,9 @@ from waiting import eventually
 
 from steps.backup import operator_backup, operator_manifest
 from steps.backup.operator_backup import OperatorBackupRequest, Timeouts
+from steps.backup.operator_locks import protect_members
 from steps.backup.step import back_up as own_backup
+from steps.backup.watchdog import SnapshotLost
 from steps.dumps import layout, mysqlbackup
 from steps.dumps.catalog import find_backup
 from steps.dumps.layout import backup_prefix
@@ -31,6 +34,7 @@ from steps.kube import client
 from steps.kube.client import Kube
 from steps.kube.errors import NotFound
 from steps.mysql.connection import Credentials, query, session
+from steps.mysql.operator_accounts import names_in_secrets
 from steps.mysql.topology import read_topology
 from steps.restore.foreign_dumps import find_foreign, is_foreign, log_disabled_events
 from steps.restore.rows import Target
@@ -404,6 +408,25 @@ def test_stalled_job_is_stopped_and_its_files_are_deleted(
             )
     assert leftovers(kube, name) == [] and kube.all("pods", f"job-name={name}") == []
     assert not bucket.keys(backup_prefix(name))
+
+
+def test_dump_that_blocks_a_runbook_is_killed_and_leaves_nothing(
+    kube: Kube, bucket: Bucket, settings: Settings, source: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name = "src-20260107-000000"
+    protection = protect_members(read_topology(kube, "src", credentials=ROOT), ROOT, names_in_secrets(kube, "src"))
+    waiting = "SELECT 1 FROM performance_schema.threads WHERE processlist_state = 'Waiting for table metadata lock'"
+    monkeypatch.setenv("TIPHYS_WORKFLOW", "recover-table-abcde")
+    with ThreadPoolExecutor(1) as pool, session(source, 3306, ROOT) as client, session(source, 3306, ROOT) as runbook:
+        query(client, "LOCK TABLES shop.orders WRITE")  # The dump waits for this table while it has the instance lock.
+        arguments = kube, bucket, settings, new_request(name)
+        running = pool.submit(operator_backup.back_up, *arguments, uuid_of=str, parallel=1, protection=protection)
+        eventually(lambda: query(runbook, waiting), "the dump to start", 200)
+        query(runbook, "CREATE SCHEMA work")
+        query(runbook, "DROP SCHEMA work")
+        with pytest.raises(SnapshotLost, match="another runbook"):
+            running.result()
+    assert leftovers(kube, name) == [] and not bucket.keys(backup_prefix(name))
 
 
 def test_init_db_loads_a_tiphys_backup_into_a_new_cluster(
