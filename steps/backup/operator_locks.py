@@ -13,10 +13,10 @@ from steps.mysql.connection import SERVER_PORT, Credentials, query
 from steps.mysql.topology import Topology
 
 # The Job logs in with the operator's own account (backup_main.py), so its sessions are identified by the address of the
-# one that locks the server.
+# one that locks the server. Background threads inherit the user and address of the session that started them.
 _DUMP_SESSIONS = """
 SELECT processlist_id, processlist_user FROM performance_schema.threads
-WHERE (processlist_user, processlist_host) IN (
+WHERE name = 'thread/sql/one_connection' AND processlist_id AND (processlist_user, processlist_host) IN (
   SELECT processlist_user, processlist_host FROM performance_schema.threads
   WHERE processlist_info LIKE 'FLUSH %TABLES%' OR thread_id IN (
     SELECT owner_thread_id FROM performance_schema.metadata_locks

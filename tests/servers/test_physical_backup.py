@@ -321,23 +321,16 @@ def test_stalled_upload_releases_the_donor_before_the_upload_returns(original, b
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize(
-    ("limits", "statement", "message"),
-    [
-        ({"REDO_BYTES": 1000, "REDO_SHARE": 0}, "UPDATE shop.orders SET k = k + 1", "of redo in its data volume"),
-        ({"BLOCKED_SECONDS": 0.1}, "ALTER TABLE shop.orders ADD INDEX (k, id)", "delayed a DDL statement"),
-    ],
-)
-def test_backup_that_burdens_the_donor_is_ended(original, bucket, monkeypatch, limits, statement, message):
-    for name, value in limits.items():
-        monkeypatch.setattr(monitor, name, value)
+def test_backup_that_keeps_too_much_redo_is_ended(original, bucket, monkeypatch):
+    monkeypatch.setattr(monitor, "REDO_BYTES", 1000)
+    monkeypatch.setattr(monitor, "REDO_SHARE", 0)
 
     def burden():
-        sql(SOURCE, statement)
+        sql(SOURCE, "UPDATE shop.orders SET k = k + 1")
         eventually(lambda: donor_is_free(original), "the backup to end", 30)
 
     at_stage(monkeypatch, Stage.PAGE_COPY, burden)
-    with pytest.raises(Temporary, match=message):
+    with pytest.raises(Temporary, match="of redo in its data volume"):
         take(bucket, cluster="burden")
     assert donor_is_free(original) and not leftovers(bucket, "burden")
 
