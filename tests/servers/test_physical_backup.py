@@ -257,7 +257,8 @@ def test_channels_of_the_source_are_removed_but_not_those_of_a_running_mysql_she
 def test_server_without_the_group_replication_plugin_has_no_replica_role_to_undo(stored, tmp_path):
     unpack(stored, tmp_path / "data", 2, lambda size: None)
     with clone_server(tmp_path / "copy", COPY, tmp_path / "data", PLAIN), session(COPY, 3306, ROOT) as connection:
-        assert not query(connection, "SHOW TABLES IN performance_schema LIKE 'replication_group_member_actions'")
+        with pytest.raises(mysql.connector.Error, match="doesn't exist"):
+            query(connection, "TABLE performance_schema.replication_group_member_actions")
         undo_replica_role(connection)
 
 
