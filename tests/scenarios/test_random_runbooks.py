@@ -66,6 +66,13 @@ class Soak(Timeline):
         stop = (lambda run: run.ended - run.began > delay) if stopped else None
         return self.run(template, cluster, stop, shutdown, **parameters)
 
+    def back_up_physically(self, chance, cluster):
+        """Repeat a refused backup, so that each seed has a physical backup to check."""
+        for _ in range(5):
+            if self.start("backup", chance, cluster, method="physical").outcome == "succeeded":
+                return
+            time.sleep(10)
+
     def prune(self, chance, cluster):
         self.check_new_backups()
         self.start("prune-backups", chance, cluster, max_count=2, dry_run="false")
@@ -160,10 +167,10 @@ class Soak(Timeline):
             rare = [("rolling-restart", {}), ("rebuild-member", {}), ("failover-drill", {"fault": "crash"})][seed % 3]
             actions = [
                 *[action("backup")] * 2,
-                action("backup", LARGE, rate_limit=0.02),
+                action("backup", LARGE, rate_limit=0.015),  # This takes over a minute, which is enough for a stall.
                 action("backup", SMALL, rate_limit=0.05),
                 action("backup", rate_limit=0.02, stopped=True),
-                action("backup", method="physical"),
+                self.back_up_physically,
                 action("backup", method="physical", rate_limit=5, stopped=chance.random() < 0.5),
                 *[self.prune] * 3,
                 self.restore,
