@@ -3,6 +3,7 @@
 import re
 import threading
 import time
+from collections import Counter
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
@@ -62,7 +63,7 @@ class Timeline:
     def __init__(self, platform):
         self.platform, self.began = platform, time.monotonic()
         self.lines, self.problems, self.runs = [], [], []
-        self.kills, self.degraded_until = 0, {}
+        self.events, self.degraded_until = Counter(), {}
         # `Platform.tiphys` replaces the standard streams and the environment of this process.
         self.in_process = threading.RLock()
 

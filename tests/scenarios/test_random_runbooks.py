@@ -21,6 +21,7 @@ from functools import partial
 import pytest
 from backup_server import lone_server, test_address
 from cluster_health import topology, wait_until_healthy
+from mysql.connector import ProgrammingError
 from platform_run import FINAL_PHASES, kill_server, wait_for
 from shop_clients import NO_TABLE
 from soak_ledger import STOCK_TABLES, Ledger, check_dump, check_physical, is_whole, numbers, read_stock
@@ -34,6 +35,7 @@ from steps.errors import StepError
 from steps.locks import cluster_lock, journal
 from steps.mysql.connection import SERVER_PORT, query, session
 from steps.physical.stored import PhysicalBackup
+from steps.polling import poll
 from tiphys.runs.api import Address, Cluster
 from tiphys.runs.s3 import bucket_of
 
@@ -94,8 +96,10 @@ class Soak(Timeline):
             if run.outcome != "succeeded":
                 abandon = {"backup": "latest", "abandon": "true"}
                 if dropped and run.stopped:
+                    self.note(f"{run.name} left {(stock := ledger.retry(read_stock))}")
+                    self.events["half-restored schemas"] += bool(stock) and not is_whole(stock)
                     printed = printed_requests(self.logs(self.run("backup", cluster)))
-                    self.note(f"the backup printed {printed}")
+                    self.events["printed commands used"] += bool(printed)
                     request, abandon = printed or (request, abandon)
                 if then == "finish":
                     run = self.run("restore", cluster, excuse=NO_STOCK, **request)
@@ -147,7 +151,8 @@ class Soak(Timeline):
             member = chance.choice([group.primary, group.primary, *group.secondaries])
             with session(member.address, SERVER_PORT, self.ledgers[LARGE].credentials, timeout=60) as connection:
                 ((pid_file,),) = query(connection, "SELECT @@pid_file")
-            self.kills, self.degraded_until[LARGE] = self.kills + 1, math.inf
+            self.events["kills"] += 1
+            self.degraded_until[LARGE] = math.inf
             kill_server(pid_file)
             self.note(f"killed {member.pod}, {member.role}")
             # The others report the member as ONLINE for a few more seconds, so wait for its own view first.
@@ -248,13 +253,16 @@ def has_rejoined(platform, pod):
 
 
 def hold_restore(ledger, held, run):
-    """Lock a table once a restore has begun, so that it cannot end before it is stopped. Return whether it is held."""
+    """Lock the last table once a restore has begun, so that it cannot end until stopped. Return whether it is held."""
     with suppress(StepError), ExitStack() as attempt:
         connection = attempt.enter_context(ledger.connect())
-        if query(connection, "SELECT 1 FROM tiphys.restores WHERE workflow = %s", [run.name]):
-            query(connection, f"LOCK TABLES stock.{STOCK_TABLES[-1]} READ")
-            held.enter_context(attempt.pop_all())
-            return True
+        # The whole load takes a fraction of a second, so poll fast and on one connection.
+        for _ in poll(15, interval=0.01):
+            with suppress(ProgrammingError):  # A table does not exist yet.
+                if query(connection, "SELECT 1 FROM tiphys.restores WHERE workflow = %s", [run.name]):
+                    query(connection, f"LOCK TABLES stock.{STOCK_TABLES[-1]} READ")
+                    held.enter_context(attempt.pop_all())
+                    return True
     return False
 
 
@@ -345,15 +353,15 @@ def test_random_runbooks_lose_no_data_and_leave_no_stall_or_lock(platform, new_s
         counts["overlapped on one cluster"] = sum(
             any(run.overlaps(other) and run.cluster == other.cluster for other in runs) for run in runs
         )
-        counts["kills"] = soak.kills
         counts["dumps checked"], counts["physical backups checked"] = work.pop("tiphys", 0), work.pop("physical", 0)
-        counts.update(work)
+        counts.update(work + soak.events)
         summary = ", ".join(f"{count} {name}" for name, count in counts.items())
         print(f"\nSeed {seed}: {len(runs)} runs in {time.monotonic() - soak.began:.0f} s: {summary}")
         assert not soak.problems, "\n".join(soak.problems)
         # The least counts of a test that exercised enough, per 40 runs.
         least = {"succeeded": 18, "overlapped": 20, "overlapped on one cluster": 6, "stopped": 3, "kills": 2}
         least |= {"dumps checked": 2, "physical backups checked": 1, "writes": 400, "DDL statements": 4}
+        least |= {"half-restored schemas": 1, "printed commands used": 1}
         assert not {name: counts[name] for name in least if counts[name] < least[name] * RUNS // 40}, summary
     except BaseException:
         print(f"\nTIPHYS_SOAK_SEEDS={seed} TIPHYS_SOAK_RUNS={RUNS}", *soak.lines, sep="\n")
