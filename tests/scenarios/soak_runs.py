@@ -18,7 +18,7 @@ LEGAL_EXITS = {0, 10, 75}
 VERDICT_EXITS = {"check-cluster": {30, 31}, "failover-drill": {20, 21, 22}}
 STOPPED_EXITS = {22, 137, 143}
 SAMPLE_SECONDS, STALLED_SAMPLES = 2, 18
-"""A member may stop applying for 30 seconds. Samples are counted, so that a pause of the whole machine is no stall."""
+"""A member may stop applying for 30 seconds. Samples are counted, so that a pause of the machine is not a stall."""
 PROGRESS = (
     "SELECT @@gtid_executed, count_transactions_remote_in_applier_queue"
     " FROM performance_schema.replication_group_member_stats JOIN performance_schema.replication_group_members"
