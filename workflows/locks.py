@@ -74,10 +74,13 @@ def add_locks(runbook: Declaration, spec: WorkflowSpec) -> None:
                 templates[str(wrapper.name)] = wrapper
     if len(locks) > 1 and entry.steps:
         # Wait for running repairs first, so that the run does not occupy a slot meanwhile or fail its preflight.
-        templates[GATE] = Template(
-            name=GATE, suspend=models.SuspendTemplate(duration="0"), synchronization=locks["lock"]
-        )
-        entry.steps.insert(0, models.ParallelSteps(root=[WorkflowStep(name=GATE, template=GATE)]))
+        # The lock needs a wrapper, because Argo releases a suspend template's lock only in a later reconciliation
+        # (`executeSuspend` returns the node in its earlier phase). None follows if the next step waits for that lock.
+        templates[GATE] = Template(name=GATE, suspend=models.SuspendTemplate(duration="0"))
+        gate = WorkflowStep(name=GATE, template=GATE)
+        wrapper = _wrap(entry, gate, "lock", locks["lock"])
+        templates[str(wrapper.name)] = wrapper
+        entry.steps.insert(0, models.ParallelSteps(root=[gate]))
     spec.templates = list(templates.values())
 
 

@@ -100,6 +100,8 @@ def test_declaration_matches_its_template(name: str) -> None:
     for each in (spec, *templates.values()):
         requests = [lock for kind in each.get("synchronization", {}).values() for lock in kind]
         assert len(requests) <= 1, "a request for several locks blocks all of their queues"
+        # On Argo 3.7.15, a restore waited forever for the mutex of its own suspend step, which had succeeded.
+        assert not (requests and "suspend" in each), "Argo may not release the lock of a suspend template"
         assert not (requests and each.get("timeout", "87600h") != "87600h") or each["name"] == "topology-undo"
 
 

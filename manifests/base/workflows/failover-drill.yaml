@@ -1239,7 +1239,7 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: wait-for-repairs
+            template: failover-drill-wait-for-repairs-lock
         - - name: drill-preflight
             arguments:
               parameters:
@@ -1295,6 +1295,16 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
+    - name: failover-drill-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'

@@ -313,7 +313,7 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: wait-for-repairs
+            template: load-sample-data-gate-wait-for-repairs-lock
         - - name: load-sample-data
             arguments:
               parameters:
@@ -438,6 +438,16 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
+    - name: load-sample-data-gate-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
       synchronization:
         mutexes:
           - name: change-{{workflow.parameters.cluster}}

@@ -1592,7 +1592,7 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: wait-for-repairs
+            template: restore-wait-for-repairs-lock
         - - name: create-and-restore
             template: create-and-restore
             when: '{{workflow.parameters.create}} == true'
@@ -2837,6 +2837,16 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
+    - name: restore-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'

@@ -366,7 +366,7 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: wait-for-repairs
+            template: deploy-cluster-gate-wait-for-repairs-lock
         - - name: deploy-cluster
             arguments:
               parameters:
@@ -531,6 +531,16 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
+    - name: deploy-cluster-gate-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
       synchronization:
         mutexes:
           - name: change-{{workflow.parameters.cluster}}

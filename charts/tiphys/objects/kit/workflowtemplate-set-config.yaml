@@ -385,7 +385,7 @@ spec:
         retryPolicy: OnTransientError
       steps:
         - - name: wait-for-repairs
-            template: wait-for-repairs
+            template: set-config-gate-wait-for-repairs-lock
         - - name: set-config
             arguments:
               parameters:
@@ -502,6 +502,16 @@ spec:
     - name: wait-for-repairs
       suspend:
         duration: "0"
+    - name: set-config-gate-wait-for-repairs-lock
+      retryStrategy:
+        backoff:
+          duration: "1s"
+          maxDuration: "87600h"
+        limit: "0"
+        retryPolicy: OnTransientError
+      steps:
+        - - name: wait-for-repairs
+            template: wait-for-repairs
       synchronization:
         mutexes:
           - name: '{{=lower(trim(workflow.parameters[''dry-run''])) in [''true'', ''t'', ''yes'', ''y'', ''on'', ''1''] ? workflow.name + ''-dry-change-'' : ''change-''}}{{workflow.parameters.cluster}}'
