@@ -35,8 +35,17 @@ def instance_labels(source: Object | None) -> dict[str, str]:
 
 
 def phase_of(workflow: Object) -> str:
-    """Return a run's phase, or an empty string if Argo's controller has not processed the run yet."""
-    return str((workflow.get("status") or {}).get("phase") or "")
+    """Return a run's phase, or an empty string if Argo's controller has not processed the run yet.
+
+    Argo Workflows 3.7 reports Succeeded for a run that was terminated in a lock's queue
+    (`releaseLocksForPendingShuttingdownWfs`). Such a run did nothing, so it counts as Failed, as it does on 4.1.
+    """
+    status = workflow.get("status") or {}
+    if status.get("phase") == "Succeeded" and (workflow.get("spec") or {}).get("shutdown") == "Terminate":
+        root = (status.get("nodes") or {}).get(workflow["metadata"]["name"]) or {}
+        if root.get("phase") in FAILED:
+            return "Failed"
+    return str(status.get("phase") or "")
 
 
 def is_over(workflow: Object) -> bool:

@@ -24,7 +24,7 @@ from steps.errors import BadParameters, StepError, Temporary
 from steps.kube.client import Kube, Object
 from steps.kube.declared import CONFIG_MAP, read_declarations
 from steps.kube.errors import Conflict
-from steps.kube.workflows import INSTANCE_LABEL, instance_labels
+from steps.kube.workflows import INSTANCE_LABEL, instance_labels, phase_of
 from steps.log import log
 from steps.mysql.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
 from steps.parameters import NAMESPACE_NAME, OBJECT_NAME
@@ -275,7 +275,7 @@ def create_run(kube: Kube, run: Object) -> int:
                 f"schedule ({TRIGGER_LABEL}={labels.get(TRIGGER_LABEL)!r}). See `tiphys logs {name}`, "
                 f"{_submit_command(run)}."
             ) from None
-        phase = str((existing.get("status") or {}).get("phase") or "Pending")
+        phase = phase_of(existing) or "Pending"
         log("run-found", run=name, phase=phase)
         if phase in FAILED:
             raise ScheduleProblem(

@@ -10,7 +10,7 @@ from steps.notify.run import Run
 from steps.notify.wording import Wording
 from tiphys.runs.following import ChangeLines, tree
 from tiphys.runs.listing import run_rows
-from tiphys.runs.nodes import rows
+from tiphys.runs.nodes import phase_of, rows
 from tiphys.runs.step_messages import StepMessages
 
 QUOTA = 'pods "wf-1" is forbidden: failed quota: team: must specify requests.cpu for: init,wait'
@@ -106,3 +106,11 @@ def test_error_without_a_pod_is_shown(capsys):
 def test_list_shows_why_a_pod_does_not_start():
     run = workflow("wf", "Running", message=PULL, node={"phase": "Pending"})
     assert run_rows([run], 1)[0]["note"] == PULL
+
+
+@pytest.mark.parametrize("root", ["Failed", "Succeeded"])
+def test_run_that_was_terminated_in_a_queue_has_failed_although_argo_3_7_reports_success(root):
+    run = workflow("wf", "Succeeded")
+    run["spec"]["shutdown"] = "Terminate"
+    run["status"]["nodes"] = {"wf": node("wf", "Retry", "Stopped with strategy 'Terminate'", phase=root)}
+    assert phase_of(run) == Run(run).phase == root

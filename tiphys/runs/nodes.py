@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+from steps.kube import workflows
 from steps.kube.failures import OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
 from steps.kube.workflows import FAILED, nodes_of, outputs_of, supplied_parameters, suspended_nodes
 from steps.kube.workflows import OVER as ENDED
@@ -47,7 +48,7 @@ class Row:
 
 def phase_of(workflow: Object) -> str:
     """Return a run's phase, or "Pending" if the controller has not processed it yet."""
-    return str((workflow.get("status") or {}).get("phase") or "Pending")
+    return workflows.phase_of(workflow) or "Pending"
 
 
 def rows(workflow: Object, now: datetime | None = None) -> list[Row]:
