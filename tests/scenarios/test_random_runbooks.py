@@ -117,7 +117,9 @@ class Soak(Timeline):
                 aside = [name for (name,) in ledger.sql(r"SHOW SCHEMAS LIKE 'stock\_\_before\_%'")]
                 copies = [stock, *(ledger.retry(partial(read_stock, schema=name)) for name in aside)]
                 assert any(is_whole(copy) and copy[0][2] == version for copy in copies), f"{run.name} lost an update"
-                assert run.outcome != "succeeded" or stock[0][2] != version, f"{run.name} replaced nothing"
+                # A backup that was queued ahead of the restore can contain the update, so look at the old tables.
+                moved = [copy[0][2] for copy in copies[1:] if is_whole(copy)]
+                assert run.outcome != "succeeded" or version in moved, f"{run.name} replaced nothing"
                 ledger.sql("DO 0", *(f"DROP SCHEMA IF EXISTS {name}" for name in aside))
             ledger.allow()
 
