@@ -1,6 +1,6 @@
 """The data of the soak test. It is designed so that a backup alone shows whether the cluster ever had its state.
 
-In the schema `ledger`, each client writes the sequence 1, 2, 3... to two tables, and no run is told to remove a row.
+In the schema `ledger`, each client writes the sequence 1, 2, 3... to two tables, and no run may remove a row.
 The schema `stock` is the target of restores. All of its tables have the same version, which one transaction changes.
 """
 

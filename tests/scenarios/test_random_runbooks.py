@@ -66,6 +66,10 @@ class Soak(Timeline):
         """Run a template. If `stopped` is set, stop or terminate it within its first seconds."""
         delay, shutdown = chance.uniform(0.5, 3), chance.choice(["Stop", "Stop", "Terminate"])
         stop = (lambda run: run.ended - run.began > delay) if stopped else None
+        if "rate_limit" in parameters:
+            # The seeds share the clusters, so raise the limit as the data grows, to keep the backup's duration.
+            growth = 1 + sum(self.ledgers[cluster].acknowledged) / 2000
+            parameters["rate_limit"] = round(parameters["rate_limit"] * growth, 3)
         return self.run(template, cluster, stop, shutdown, **parameters)
 
     def back_up_physically(self, chance, cluster):
