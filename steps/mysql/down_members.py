@@ -17,7 +17,7 @@ from steps.mysql.waiting import ClusterSnapshot, wait_until
 from steps.polling import now
 
 STALL_SECONDS = 120.0
-"""Time without progress after which a rollback continues without a member. `reap` is stopped after 300 s."""
+"""Time without progress after which a rollback continues without a member."""
 
 
 def wait_for_members(
