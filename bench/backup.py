@@ -35,13 +35,13 @@ from backup_server import alone, lone_server
 from mysql_group import ROOT
 from restore import BUCKET, s3_environment, s3_server
 
-from steps.backup.step import back_up
-from steps.dumps.server_schema import Selection
-from steps.load_sample_data.data import TABLES
-from steps.load_sample_data.load import DataSet, count_rows
-from steps.load_sample_data.step import fill
-from steps.mysql.connection import query, session
-from steps.s3.bucket import Bucket
+from steps.backups.dumps.server_schema import Selection
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.runbooks.backup.step import back_up
+from steps.runbooks.load_sample_data.data import TABLES
+from steps.runbooks.load_sample_data.load import DataSet, count_rows
+from steps.runbooks.load_sample_data.step import fill
 from tiphys.local.mysql import packages as mysql_packages
 
 ADDRESS = f"127.82.{os.getpid() % 250 + 1}.9"

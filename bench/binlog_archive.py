@@ -28,7 +28,7 @@ from binlog_parts.write_load import SCHEMA, write
 from mysql_group import Server, mysql_group
 from restore import used
 
-from steps.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet
 
 MAX_LAG_SECONDS = 10
 SAMPLE_SECONDS = 0.5

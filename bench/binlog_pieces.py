@@ -31,13 +31,13 @@ from s3_faults import Server as S3Server
 from s3_faults import bucket_of
 from waiting import eventually
 
-from steps.archive_binlogs import archiver
-from steps.archive_binlogs.bundler import Bundler
-from steps.binlogs.feed import ArchiveFeed
-from steps.binlogs.prefetch import open_pieces
-from steps.binlogs.spans import gtids_of
-from steps.mysql.gtid import GtidSet
-from steps.s3.parallel import WINDOW
+from steps.backups.binlogs.archive.prefetch import open_pieces
+from steps.backups.binlogs.archive.spans import gtids_of
+from steps.backups.binlogs.replay.feed import ArchiveFeed
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.parallel import WINDOW
+from steps.runbooks.archive_binlogs import archiver
+from steps.runbooks.archive_binlogs.bundler import Bundler
 
 
 def recover(cluster: Archived, target: Server) -> None:

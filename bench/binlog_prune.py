@@ -28,10 +28,10 @@ from backup_server import test_address, versity_bucket
 from binlog_parts.slow_s3 import delayed
 from s3_pieces import GeneratedArchive
 
-from steps.archive_binlogs.bundler import Bundler
-from steps.binlogs.archive import is_piece_key, piece_number
-from steps.binlogs.bundles import BUNDLE_PIECES, is_bundle_key
-from steps.prune_backups.binlogs import prune_binlogs
+from steps.backups.binlogs.archive.bundles import BUNDLE_PIECES, is_bundle_key
+from steps.backups.binlogs.archive.layout import is_piece_key, piece_number
+from steps.runbooks.archive_binlogs.bundler import Bundler
+from steps.runbooks.prune_backups.binlogs import prune_binlogs
 
 DAY, DAYS = 21_600, 180
 

@@ -27,8 +27,8 @@ from binlog_help import Archived, sql
 from binlog_parts.write_load import SCHEMA, write
 from mysql_group import ROOT, Server, free_ports, mysql_group
 
-from steps.binlogs.replay import replay
-from steps.restore.recovery import SETTINGS
+from steps.backups.binlogs.replay.channel import replay
+from steps.backups.recovery.run import SETTINGS
 from tiphys.local.mysql import packages
 
 WORKERS = SETTINGS["replica_parallel_workers"]

@@ -29,7 +29,7 @@ from chaos_parts.platform import Platform
 from chaos_parts.rounds import GENTLE, Bench, Round
 from chaos_parts.summary import summary
 
-from steps.kube.errors import Unreachable
+from steps.clients.kube.errors import Unreachable
 from tiphys.local.process.settings import Settings
 
 

@@ -23,8 +23,8 @@ from binlog_help import sql
 from mysql_group import ROOT
 from restore import used
 
-from steps.binlogs.recent_commits import read_recent_commits
-from steps.mysql.gtid import GtidSet
+from steps.clients.mysql.binlog.recent_commits import read_recent_commits
+from steps.clients.mysql.gtid import GtidSet
 
 WRITE = """CREATE PROCEDURE bench.fill(transactions INT, size INT) WHILE transactions > 0 DO
     INSERT INTO bench.t VALUES (REPEAT('x', size)); SET transactions = transactions - 1; END WHILE"""

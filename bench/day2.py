@@ -29,8 +29,8 @@ import click
 from chaos_parts.platform import Platform, Stuck
 from chaos_parts.rounds import commit
 
-from steps.errors import StepError
-from steps.kube.pods import is_ready
+from steps.clients.kube.pods import is_ready
+from steps.core.errors import StepError
 from tiphys.local.process.settings import Settings
 
 KINDS: dict[str, tuple[str, dict[str, object]]] = {

@@ -1,11 +1,11 @@
 """Compares the time to drain a node of 200 pods with the time that its slowest pod takes to terminate.
 
 The local platform's API server and controllers run in a temporary folder. The scheduler, ReplicaSets, StatefulSets,
-disruption budgets and drain (:mod:`steps.kube.drain`) are the real implementations. The pods have no processes. This
-program acts as the kubelet. It marks each pod Ready shortly after it is scheduled, and removes a terminating pod after
-a delay. One pod takes ``--slowest`` seconds to terminate, and the others take a tenth to a third of that. Twenty pods
-belong to StatefulSets whose budgets allow one disruption at a time, so each must wait until the previous one is Ready
-on the other node.
+disruption budgets and drain (:mod:`steps.drills.faults.drain.eviction`) are the real implementations. The pods have no
+processes. This program acts as the kubelet. It marks each pod Ready shortly after it is scheduled, and removes a
+terminating pod after a delay. One pod takes ``--slowest`` seconds to terminate, and the others take a tenth to a third
+of that. Twenty pods belong to StatefulSets whose budgets allow one disruption at a time, so each must wait until the
+previous one is Ready on the other node.
 
 Usage: ``python bench/drain.py [--pods 200] [--behind 20] [--groups 10] [--slowest 30] [--kubectl]``. Prints one JSON
 line per drain method. ``ratio`` is the drain time divided by the measured termination time of the slowest pod.
@@ -31,9 +31,9 @@ from typing import Any
 
 import click
 
-from steps.kube.client import Kube, connect
-from steps.kube.drain import Action, Policy, decide, describe_remaining, drain, drain_timeout, pods_on
-from steps.polling import poll
+from steps.clients.kube.client import Kube, connect
+from steps.core.polling import poll
+from steps.drills.faults.drain.eviction import Action, Policy, decide, describe_remaining, drain, drain_timeout, pods_on
 from tiphys.local.api.client import Kube as LocalKube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.informer import Informer

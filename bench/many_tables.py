@@ -28,14 +28,14 @@ from backup_server import alone, lone_server
 from mysql_group import ROOT, Server
 from restore import s3_environment, s3_server, used
 
-from steps.backup.step import back_up
-from steps.dumps.catalog import finished_backups
-from steps.dumps.layout import backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.listing import finished_backups
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.s3.bucket import Bucket
+from steps.runbooks.backup.step import back_up
 
 Work = Callable[[str, Bucket], int]
 

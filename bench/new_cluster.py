@@ -26,13 +26,14 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "scenarios"))
 from backup_parts.other_tools import SCHEMA, TOOLS, Tool
 from platform_run import Platform, start, stop
 
-from steps.binlogs.replay import executed
-from steps.load_sample_data.data import TABLES
-from steps.mysql.connection import SERVER_PORT, Credentials, query, root_credentials, session
-from steps.mysql.old_volumes import claim_of
-from steps.mysql.replication_wait import wait_until_applied
-from steps.mysql.topology import read_topology
-from steps.restore.step import wait_for_primary
+from steps.backups.binlogs.replay.channel import executed
+from steps.backups.loading.primary import wait_for_primary
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.operator.old_volumes import claim_of
+from steps.cluster.replication_wait import wait_until_applied
+from steps.cluster.topology import read_topology
+from steps.runbooks.load_sample_data.data import TABLES
 
 SOURCE = "source"
 PATIENCE = 3600

@@ -32,32 +32,32 @@ from backup_server import versity_bucket
 from mysql_group import ROOT, Server
 from physical_help import CLONING, COPY, DONOR, KEY, REPLICA, SOURCE, clone_from, clone_server, s3_environment, sql
 
-from steps.mysql.connection import query, session
+from steps.clients.mysql.connection import query, session
 
 PRELUDE = """
 import atexit, os, sys, time
-from steps.dumps.encryption import Keyring
-from steps.dumps.source import S3Source
-from steps.mysql.connection import Credentials
-from steps.s3.bucket import Bucket
+from steps.backups.encryption import Keyring
+from steps.backups.dumps.source import S3Source
+from steps.clients.mysql.connection import Credentials
+from steps.clients.s3.bucket import Bucket
 address, root, name = sys.argv[1], Credentials("root", os.environ["MYSQL_PWD"]), sys.argv[2]
 bucket = Bucket.from_environment()
 atexit.register(lambda: print(time.process_time(), repr(open("/proc/self/status").read())))
 """
 BACK_UP = """
-from steps.backup.step import Member, Selection, Topology, back_up
+from steps.runbooks.backup.step import Member, Selection, Topology, back_up
 member = Member("id", address, 3306, "ONLINE", "PRIMARY", "", "bench-0", address)
 print(back_up(Topology(name, 1, (member,), member, True), root, bucket, "bench", Selection(), parallel=4,
     keyring=Keyring.read(os.environ), physical=name == "physical")[0].name, flush=True)
 """
 SERVE = """
-from steps.physical.donor import PhysicalBackup, serve
+from steps.backups.physical.donor import PhysicalBackup, serve
 with serve(PhysicalBackup(S3Source(bucket, f"backups/{name}/")), address, 3307, root):
     print("ready", flush=True)
     sys.stdin.read()
 """
 LOAD = """
-from steps.restore.load import Target, restore_from
+from steps.backups.loading.load import Target, restore_from
 target = Target(address, root, is_alone=lambda: True)  # Skip the binary log, as a restore into a new cluster does.
 print(restore_from(S3Source(bucket, f"backups/{name}/"), target, name=name, only=[]).rows)
 """

@@ -31,18 +31,18 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "help"))
 from backup_parts.other_tools import SCHEMA, TOOLS
 from mysql_group import ROOT, Server, free_ports, mysql_group
 
-from steps.backup.step import back_up
-from steps.dumps.layout import backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.load_sample_data.data import TABLES
-from steps.load_sample_data.load import DataSet
-from steps.load_sample_data.step import fill
-from steps.mysql.connection import query, session
-from steps.mysql.topology import majority_topology, read_views
-from steps.restore.rows import Target
-from steps.restore.step import restore_from
-from steps.s3.bucket import Bucket
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.topology import majority_topology, read_views
+from steps.runbooks.backup.step import back_up
+from steps.runbooks.load_sample_data.data import TABLES
+from steps.runbooks.load_sample_data.load import DataSet
+from steps.runbooks.load_sample_data.step import fill
 from tiphys.local.s3.programs import find_versitygw
 
 ADDRESSES = [f"127.83.{os.getpid() % 250 + 1}.{n}" for n in (1, 2, 3)]

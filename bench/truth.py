@@ -22,20 +22,21 @@ from typing import Any
 
 import click
 
+from steps.clients.kube.client import Kube, connect
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.topology import read_topology
+from steps.drills.faults.evidence import Evidence, Proof, Target
+from steps.drills.faults.fault import Fault, FaultContext
+from steps.drills.faults.registry import Crash, Switchover
 from steps.drills.guards import read_facts
 from steps.drills.measurement import Measurement
 from steps.drills.parameters import DrillParameters
-from steps.drills.result import Result, evaluate
+from steps.drills.report.result import Result, evaluate
 from steps.drills.run import Drill
-from steps.faults.evidence import Evidence, Proof, Target
-from steps.faults.fault import Fault, FaultContext
-from steps.faults.registry import Crash, Switchover
-from steps.kube.client import Kube, connect
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.topology import read_topology
-from steps.undo.step import drill_undo
-from steps.workload.attempts import Outcome
-from steps.workload.verification import verify
+from steps.drills.workload.attempts import Outcome
+from steps.drills.workload.verification import verify
+from steps.runs.rollback.step import drill_undo
 from tiphys.local.process.launch import main_process
 from tiphys.local.process.proc_stat import read_stat
 from tiphys.local.process.settings import NAMESPACE, Settings

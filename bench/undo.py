@@ -29,10 +29,10 @@ from mysql_group import ROOT, mysql_group
 from restore import used
 from undo_help import start_undo
 
-from steps.binlogs.piece_file import PieceWriter
-from steps.binlogs.stream import follow
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
+from steps.backups.binlogs.archive.piece_file import PieceWriter
+from steps.clients.mysql.binlog.stream import follow
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
 
 COLUMNS = (
     "(id BIGINT PRIMARY KEY, customer INT NOT NULL, total DECIMAL(10, 2), placed DATETIME, note VARCHAR(100),"

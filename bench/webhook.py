@@ -21,7 +21,7 @@ from uuid import uuid4
 import aiohttp
 import click
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import NAMESPACE, Settings
 

@@ -17,8 +17,8 @@ from hera.workflows import WorkflowTemplate
 
 import workflows
 from steps.cli import template_options
-from steps.parameters import Parameter, Text
-from steps.runbook import declarations
+from steps.core.parameters import Parameter, Text
+from steps.core.runbook import declarations
 
 INTERNAL_LABEL = "tiphys.dev/internal"
 """Label (value "true") on WorkflowTemplates that external callers may not start."""

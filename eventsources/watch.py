@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.check_cluster import triggers
+from steps.runs.inspection import triggers
 from workflows.security import events_pod
 
 NAME = "watch"

@@ -14,9 +14,10 @@ from eventsources import watch
 from eventsources.triggerable import Runbook
 from sensors.probe import with_probe
 from sensors.runbooks import SERVICE_ACCOUNT, trigger
-from steps.alerts import dispatch_alerts, dispatch_failure
-from steps.declare import StepCommand
-from steps.schedules.start_for_clusters import TEMPLATE_LABEL
+from steps.core.declare import StepCommand
+from steps.runbooks.dispatch_alerts import step as dispatch_alerts
+from steps.runbooks.dispatch_failure import step as dispatch_failure
+from steps.runs.schedules.start import TEMPLATE_LABEL
 from workflows.security import events_pod
 
 FILTER = "reason = event.problem\nreturn event.body ~= nil\n"

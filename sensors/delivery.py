@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.reap.dead_letters import LABEL
+from steps.runbooks.reap.dead_letters import LABEL
 
 RETRIES = {"steps": 3, "duration": "500ms", "factor": 2}
 """Retry settings for creating a run.
@@ -60,7 +60,7 @@ def dead_letter(template: str, origin: str, **data: str) -> dict[str, Any]:
     Args:
         template: Name of the requested WorkflowTemplate.
         origin: Source of the event, such as "webhook".
-        data: Additional fields. See :class:`steps.reap.dead_letters.Letter`.
+        data: Additional fields. See :class:`steps.runbooks.reap.dead_letters.Letter`.
     """
     return {
         "apiVersion": "v1",

@@ -8,7 +8,7 @@ local function show(value)
   return "'" .. text .. "'"
 end
 
--- Mirrors problem() in steps/parameters/spelling.py.
+-- Mirrors problem() in steps/core/parameters/spelling.py.
 local function check_form(rule, value)
   local number, unit = value:match("^(%d+%.?%d*) *(.*)$")
   unit = unit or "?"

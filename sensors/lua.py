@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from steps.parameters import Parameter, Text
-from steps.parameters.spelling import RELEASES
+from steps.core.parameters import Parameter, Text
+from steps.core.parameters.spelling import RELEASES
 
 VARIABLE = "TIPHYS_FILTER"
 """Name of the environment variable that passes filter.lua to the Sensor pod."""

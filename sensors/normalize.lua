@@ -1,4 +1,4 @@
--- Normalizes the values in an event's body, like steps/parameters/spelling.py. Invalid values are left for the filter
+-- Normalizes the values in an event's body, like steps/core/parameters/spelling.py. Invalid values are left for the filter
 -- to reject.
 local event, form_of = ...
 

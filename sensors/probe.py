@@ -1,11 +1,11 @@
-"""The part of each Sensor that answers the hourly check's test event (:mod:`steps.check_cluster.triggers`)."""
+"""The part of each Sensor that answers the hourly check's test event (:mod:`steps.runs.inspection.triggers`)."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from eventsources import watch
-from steps.check_cluster.triggers import CONFIG_MAP, EVENT, LABEL
+from steps.runs.inspection.triggers import CONFIG_MAP, EVENT, LABEL
 
 
 def with_probe(sensor: dict[str, Any]) -> dict[str, Any]:

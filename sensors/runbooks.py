@@ -16,7 +16,7 @@ from eventsources.triggerable import Runbook, triggerable
 from sensors.delivery import dead_letter, delivery
 from sensors.lua import environment, naming, script
 from sensors.probe import with_probe
-from steps.runbook import priority_of
+from steps.core.runbook import priority_of
 from workflows.security import events_pod
 
 SERVICE_ACCOUNT = "tiphys-events"

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import Any
 
 from eventsources.triggerable import triggerable
-from steps.alerts.incidents import REPORT
-from steps.alerts.rules import RULES, encode
+from steps.runbooks.dispatch_alerts.rules import RULES, encode
+from steps.runs.incidents.start import REPORT
 
 NOT_MAPPABLE = frozenset({REPORT, "rebuild-member"})
 """Runbooks to which an alert cannot be mapped.

@@ -1,17 +1,18 @@
 """The public API for writing steps. docs/python-api.md describes it."""
 
-from steps.declare import artifact, option, outputs_folder, parameter, step, target_options
-from steps.errors import BadParameters, Refused, StepError, Temporary, TimedOut
-from steps.kube.client import Kube
-from steps.kube.client import connect as connect_kube
-from steps.locks.record import ClusterLock
-from steps.log import log, progress
-from steps.mysql.connection import Credentials, query, quoted, root_credentials, session
-from steps.mysql.topology import Member, Topology, read_topology
-from steps.polling import poll
-from steps.runbook import BACKUP, EXCLUSIVE, NO_LOCK, REPAIR, Declaration
-from steps.s3.bucket import Bucket
-from steps.undo.custom import hold_lock
+from steps.clients.kube.client import Kube
+from steps.clients.kube.client import connect as connect_kube
+from steps.clients.mysql.connection import Credentials, query, quoted, session
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks.record import ClusterLock
+from steps.cluster.topology import Member, Topology, read_topology
+from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.errors import BadParameters, Refused, StepError, Temporary, TimedOut
+from steps.core.log import log, progress
+from steps.core.polling import poll
+from steps.core.runbook import BACKUP, EXCLUSIVE, NO_LOCK, REPAIR, Declaration
+from steps.runs.rollback.custom import hold_lock
 
 __all__ = [
     "BACKUP",

@@ -53,13 +53,24 @@ class MovedModules(MetaPathFinder, Loader):
 
     @cached_property
     def _packages(self) -> set[str]:
+        """The packages that contained those modules."""
         return {module.rpartition(".")[0] for module in self._modules}
+
+    def new_module(self, old: str) -> str:
+        """Return the current name of a module that moved by itself or with its package, or an empty string."""
+        package, _, name = old.rpartition(".")
+        if old in self.table:
+            return self.table[old]
+        if not (moved := self.table.get(f"{old}.*") or self.table.get(f"{package}.*")):
+            return ""
+        new = moved if f"{old}.*" in self.table else f"{moved}.{name}"
+        return new if find_spec(new) else ""
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         """Return the import spec of a module that `moved.txt` mentions, or None for any other module."""
         if not name.startswith(self._prefix):
             return None
-        is_old = name in self._modules or name in self._packages
+        is_old = name in self._modules or name in self._packages or bool(self.new_module(name))
         if not is_old and name not in self._changes:
             return None
         spec = PathFinder.find_spec(name, path, target)
@@ -84,9 +95,10 @@ class MovedModules(MetaPathFinder, Loader):
     def exec_module(self, module: ModuleType) -> None:
         """Add a `__getattr__` to a module, which resolves each moved name at its new location."""
         old = module.__name__
+        new = self.new_module(old)
 
         def find(name: str) -> Any:
-            module_name, _, new_name = self.table.get(f"{old}:{name}", self.table.get(old, "")).partition(":")
+            module_name, _, new_name = self.table.get(f"{old}:{name}", new).partition(":")
             if not module_name or name.startswith("__"):
                 raise AttributeError(f"module {old!r} has no attribute {name!r}")
             value = getattr(importlib.import_module(module_name), new_name or name)
@@ -97,7 +109,7 @@ class MovedModules(MetaPathFinder, Loader):
 
     def get_code(self, name: str) -> CodeType | None:
         """Return the code of a moved module, so that `python -m OLD_NAME` runs it."""
-        spec = find_spec(self.table[name]) if name in self.table else None
+        spec = find_spec(new) if (new := self.new_module(name)) else None
         code: CodeType | None = getattr(spec.loader, "get_code", lambda _: None)(spec.name) if spec else None
         return code
 

@@ -19,7 +19,7 @@ import pytest
 from memory_folder import use_memory_for_temporary_files
 from waiting import FastClock
 
-from steps.polling import use_clock
+from steps.core.polling import use_clock
 from tiphys.local.process.settings import PLATFORM_VARIABLE
 from tiphys.local.s3 import build, programs
 
@@ -162,7 +162,7 @@ def pytest_collection() -> Iterator[None]:
 
 @pytest.fixture
 def fast_clock() -> Iterator[FastClock]:
-    """Skip the sleeps of `steps.polling` in this process, so that a test of a timeout does not wait for it."""
+    """Skip the sleeps of `steps.core.polling` in this process, so that a test of a timeout does not wait for it."""
     with use_clock(clock := FastClock()):
         yield clock
 

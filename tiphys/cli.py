@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from steps.termination import skip_collection_at_exit
+from steps.core.termination import skip_collection_at_exit
 
 PLATFORM = "tiphys.commands.platform"
 RUNS = "tiphys.commands.runs"

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from eventsources.triggerable import INTERNAL_LABEL, NARROWED, TARGETS, withheld
-from steps.log import events
-from steps.runbook import Declaration, declarations
+from steps.core.log import events
+from steps.core.runbook import Declaration, declarations
 from tiphys.runs.listing import about
 
 PAGE = "../../docs/runbooks.md"

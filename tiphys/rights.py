@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from steps.s3.settings import VARIABLES
+from steps.clients.s3.settings import VARIABLES
 
 Object = dict[str, Any]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.archive_binlogs.step import archive_binlogs
+from steps.runbooks.archive_binlogs.step import archive_binlogs
 from workflows.pack import container, runbook, workflow_parameters
 from workflows.sizes import ARCHIVING
 

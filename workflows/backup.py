@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.backup.release import release_donor
-from steps.backup.step import backup
+from steps.runbooks.backup.release import release_donor
+from steps.runbooks.backup.step import backup
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MOVING

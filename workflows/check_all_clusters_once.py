@@ -10,8 +10,8 @@ from __future__ import annotations
 from hera.workflows import Parameter, Step, Steps, Suspend, WorkflowTemplate
 from hera.workflows.models import Template
 
-from steps.check_cluster.cluster_metrics import KEYS
-from steps.check_cluster.step import check_all_clusters
+from steps.runbooks.check_all_clusters.step import check_all_clusters
+from steps.runs.inspection.cluster_metrics import KEYS
 from workflows import metrics
 from workflows.pack import container
 from workflows.scheduled import schedule_template

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.check_cluster.step import check_cluster
+from steps.runbooks.check_cluster.step import check_cluster
 from workflows.pack import container, runbook, workflow_parameters
 
 DESCRIPTION = """\

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.deploy_cluster.step import deploy_cluster
+from steps.runbooks.deploy_cluster.step import deploy_cluster
 from workflows.pack import container, runbook, workflow_parameters
 
 DESCRIPTION = """\

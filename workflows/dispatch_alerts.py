@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.alerts.dispatch_alerts import dispatch_alerts
+from steps.runbooks.dispatch_alerts.step import dispatch_alerts
 from workflows.dispatching import dispatcher
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.alerts.dispatch_failure import dispatch_failure
+from steps.runbooks.dispatch_failure.step import dispatch_failure
 from workflows.dispatching import dispatcher
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hera.workflows import WorkflowTemplate
 from hera.workflows.models import TTLStrategy
 
-from steps.declare import StepCommand
-from steps.runbook import declarations
+from steps.core.declare import StepCommand
+from steps.core.runbook import declarations
 from workflows.pack import container, runbook, workflow_parameters
 from workflows.sizes import READING
 

@@ -12,12 +12,12 @@ from typing import Any
 from hera.workflows import Container, Parameter, Step, Steps, Suspend, WorkflowTemplate
 from hera.workflows.models import Affinity, ContinueOn, EnvVar, SuppliedValueFrom, ValueFrom
 
-from steps.declare import StepCommand
+from steps.core.declare import StepCommand
 from steps.drills.approval import drill_approval
-from steps.drills.late_report import drill_late_report
 from steps.drills.measurement import FILE as MEASUREMENT
-from steps.drills.report import drill_report
-from steps.undo.step import drill_undo
+from steps.drills.report.late_step import drill_late_report
+from steps.drills.report.step import drill_report
+from steps.runs.rollback.step import drill_undo
 from workflows import forms
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import (

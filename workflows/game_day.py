@@ -5,10 +5,10 @@ from __future__ import annotations
 from hera.workflows import Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import Backoff, IntOrString, RetryStrategy
 
-from steps.game_day.preflight import game_day_preflight
-from steps.game_day.report import game_day_late_report, game_day_report
-from steps.game_day.run import game_day_run
-from steps.game_day.stop import game_day_stop
+from steps.runbooks.game_day.preflight import game_day_preflight
+from steps.runbooks.game_day.report import game_day_late_report, game_day_report
+from steps.runbooks.game_day.run import game_day_run
+from steps.runbooks.game_day.stop import game_day_stop
 from workflows.drills import approval_of, told_folder
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import WORTH_A_RETRY, call, container, runbook, workflow_parameters

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.incident_report.step import incident_report
+from steps.runbooks.incident_report.step import incident_report
 from workflows.drills import told_folder
 from workflows.pack import container, runbook, workflow_parameters
 from workflows.sizes import READING

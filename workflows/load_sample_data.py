@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.load_sample_data.step import load_sample_data
+from steps.runbooks.load_sample_data.step import load_sample_data
 from workflows.pack import container, runbook, workflow_parameters
 
 DESCRIPTION = """\

@@ -14,9 +14,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from hera.workflows import models
 from hera.workflows.models import Synchronization, Template, WorkflowSpec, WorkflowStep
 
-from steps.parameters.spelling import TRUE
-from steps.runbook import Declaration
-from steps.s3.settings import CONFIG_MAP
+from steps.clients.s3.settings import CONFIG_MAP
+from steps.core.parameters.spelling import TRUE
+from steps.core.runbook import Declaration
 
 GATE = "wait-for-repairs"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import CronWorkflow
 
-from steps.health.backup_limit import BACKUP_DUE_HOURS, BACKUP_SCHEDULE
+from steps.backups.status.max_age import BACKUP_DUE_HOURS, BACKUP_SCHEDULE
 from workflows.scheduled import for_clusters
 
 

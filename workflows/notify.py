@@ -22,9 +22,10 @@ from hera.workflows.models import (
     WorkflowStep,
 )
 
-from steps import template_version
-from steps.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, NOTIFY, TEST_TEMPLATE, TRIGGER_LABEL
-from steps.notify.step import STATUS_VARIABLE, notify
+from steps.clients.kube.failures import NOTIFY
+from steps.core import template_version
+from steps.runs.notify.run import INCIDENT_TEMPLATE, INCIDENT_TRIGGERS, TEST_TEMPLATE, TRIGGER_LABEL
+from steps.runs.notify.step import STATUS_VARIABLE, notify
 from workflows.overrides import AFTER_FAILURE
 
 ACCOUNT = "tiphys-notify"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.notify.run import TEST_TEMPLATE
-from steps.notify.step import notify_test
+from steps.runbooks.notify_test.step import notify_test
+from steps.runs.notify.run import TEST_TEMPLATE
 from workflows.notify import DEADLINE_SECONDS
 from workflows.pack import container, runbook
 

@@ -1,6 +1,6 @@
 """Builds Argo templates from step commands, so that a step's options become its form in the Argo UI.
 
-This module uses only the step's declaration (:mod:`steps.declare`), not its implementation.
+This module uses only the step's declaration (:mod:`steps.core.declare`), not its implementation.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from hera.workflows.models import (
 )
 from hera.workflows.models import Parameter as ParameterModel
 
-from steps import template_version
-from steps.declare import INPUTS, OUTPUTS, StepCommand
-from steps.dumps import encryption
-from steps.mysql import tls
-from steps.parameters import Parameter as StepParameter
-from steps.restore.physical import access
-from steps.runbook import Declaration, Lock, declarations
-from steps.s3 import settings as s3_settings
+from steps.backups import encryption
+from steps.backups.physical.seeding import access
+from steps.clients.mysql.tls import SETTING, VARIABLE
+from steps.clients.s3 import settings as s3_settings
+from steps.core import template_version
+from steps.core.declare import INPUTS, OUTPUTS, StepCommand
+from steps.core.parameters import Parameter as StepParameter
+from steps.core.runbook import Declaration, Lock, declarations
 from workflows import metrics, sizes
 from workflows.locks import add_locks
 from workflows.notify import add_notifications
@@ -55,8 +55,8 @@ It can be used only in steps with output artifacts, because other steps do not r
 WORTH_A_RETRY = "asInt(lastRetry.exitCode) in [75, 137, 143, 255] || lastRetry.status == 'Error'"
 """Default retry condition. All steps that use it are idempotent.
 
-Exit code 75 is :class:`steps.errors.Temporary`. Codes 137, 143 and 255 mean that the step was killed or its node was
-lost. The status Error means that the pod was deleted or could not start.
+Exit code 75 is :class:`steps.core.errors.Temporary`. Codes 137, 143 and 255 mean that the step was killed or its node
+was lost. The status Error means that the pod was deleted or could not start.
 """
 
 ONLY_TEMPORARY = "asInt(lastRetry.exitCode) == 75"
@@ -115,7 +115,7 @@ def container(
     environment = [
         EnvVar(name="TIPHYS_WORKFLOW", value="{{workflow.name}}"),
         EnvVar(name=template_version.VARIABLE, value=version("tiphys")),
-        _variable(tls.VARIABLE, s3_settings.CONFIG_MAP, tls.SETTING),
+        _variable(VARIABLE, s3_settings.CONFIG_MAP, SETTING),
     ]
     if s3:
         environment += [

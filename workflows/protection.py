@@ -1,8 +1,8 @@
 """Makes a runbook wait for approval before it changes a protected cluster.
 
-The steps check the label themselves (:mod:`steps.kube.protection`), so other clusters need no additional pod. If the
-first step asks for approval, the template shows the form and then calls itself again. The time of the answer is a
-global output, which all later steps read. A runbook that has its own approval keeps it as the only one.
+The steps check the label themselves (:mod:`steps.cluster.policy.protection`), so other clusters need no additional pod.
+If the first step asks for approval, the template shows the form and then calls itself again. The time of the answer is
+a global output, which all later steps read. A runbook that has its own approval keeps it as the only one.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from hera.workflows.models import (
     WorkflowStep,
 )
 
-from steps.declare import OUTPUTS
-from steps.kube.protection import APPROVED_AT, ASKS, CAN_ASK, RUN_SECONDS
-from steps.runbook import Declaration, Disruption
+from steps.cluster.policy.protection import APPROVED_AT, ASKS, CAN_ASK, RUN_SECONDS
+from steps.core.declare import OUTPUTS
+from steps.core.runbook import Declaration, Disruption
 from workflows.drills import approval_of
 
 _APPROVAL, _APPROVED_AT, _CAN_ASK = "approval", "approved-at", "can-ask"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.prune_backups.step import prune_backups
+from steps.runbooks.prune_backups.step import prune_backups
 from workflows.pack import container, runbook, workflow_parameters
 
 DESCRIPTION = """\

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.reap.step import reap
-from steps.runbook import declarations
+from steps.core.runbook import declarations
+from steps.runbooks.reap.step import reap
 from workflows.pack import container
 from workflows.scheduled import schedule_template
 from workflows.sizes import READING

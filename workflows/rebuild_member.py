@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import Step, Steps, WorkflowTemplate
 
-from steps.rebuild_member.step import rebuild_member, rebuild_preflight
-from steps.undo.step import drill_undo
+from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
+from steps.runs.rollback.step import drill_undo
 from workflows.drills import approval_of
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import call, container, runbook, workflow_parameters

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import Step, Steps, WorkflowTemplate
 
-from steps.recover_table.cleanup import recover_remove
-from steps.recover_table.step import recover_preflight, recover_table
+from steps.runbooks.recover_table.cleanup import recover_remove
+from steps.runbooks.recover_table.step import recover_preflight, recover_table
 from workflows.drills import approval_of
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MOVING, READING

@@ -5,12 +5,12 @@ from __future__ import annotations
 from hera.workflows import Container, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
 
-from steps.deploy_cluster.step import deploy_cluster
-from steps.dumps.restore_request import VARIABLE
-from steps.restore.create_copy import create_copy
-from steps.restore.find_backup import find_backup
-from steps.restore.physical.step import clone_backup
-from steps.restore.step import restore
+from steps.backups.loading.stored_request import VARIABLE
+from steps.runbooks.deploy_cluster.step import deploy_cluster
+from steps.runbooks.restore.clone_backup import clone_backup
+from steps.runbooks.restore.create_copy import create_copy
+from steps.runbooks.restore.find_backup import find_backup
+from steps.runbooks.restore.step import restore
 from workflows.forms import grouped
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MOVING, READING

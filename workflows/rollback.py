@@ -8,9 +8,9 @@ from pathlib import PurePosixPath
 from hera.workflows import Container
 from hera.workflows.models import Arguments, EnvVar, ParallelSteps, Parameter, Template, WorkflowSpec, WorkflowStep
 
-from steps.runbook import Declaration
-from steps.undo import custom
-from steps.undo.step import drill_undo
+from steps.core.runbook import Declaration
+from steps.runs.rollback import custom
+from steps.runs.rollback.step import drill_undo
 from workflows.overrides import AFTER_FAILURE
 
 NAME = "rollback"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.rolling_restart.step import rolling_restart
-from steps.undo.step import drill_undo
+from steps.runbooks.rolling_restart.step import rolling_restart
+from steps.runs.rollback.step import drill_undo
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MEASURING
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.scale_cluster.step import scale_cluster
-from steps.undo.step import drill_undo
+from steps.runbooks.scale_cluster.step import scale_cluster
+from steps.runs.rollback.step import drill_undo
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import call, container, runbook, workflow_parameters
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hera.workflows import CronWorkflow
 from hera.workflows.models import TTLStrategy, WorkflowTemplateRef
 
-from steps.mysql.innodbcluster import BINLOGS_LABEL
-from steps.schedule_binlogs.idle import IDLE_LABEL, SCHEDULE
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.runs.schedules.idle import IDLE_LABEL, SCHEDULE
 from workflows.pack import LINE, TITLE
 
 # In Argo Workflows 4.1, `cronworkflow.labels` has a single key, `json`, which holds the labels as bytes.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.schedule_binlogs.step import schedule_binlogs
+from steps.runbooks.schedule_binlogs.step import schedule_binlogs
 from workflows import metrics
 from workflows.pack import container
 from workflows.scheduled import schedule_template

@@ -9,9 +9,9 @@ from __future__ import annotations
 from hera.workflows import CronWorkflow, Parameter, WorkflowTemplate
 from hera.workflows.models import WorkflowTemplateRef
 
-from steps.declare import StepCommand
-from steps.runbook import Declaration
-from steps.schedules.start_for_clusters import start_for_clusters
+from steps.core.declare import StepCommand
+from steps.core.runbook import Declaration
+from steps.runbooks.start_for_clusters.step import start_for_clusters
 from workflows import metrics
 from workflows.pack import runbook, workflow_parameters
 

@@ -20,7 +20,7 @@ from hera.workflows.models import (
     VolumeMount,
 )
 
-from steps.declare import SCRATCH_VOLUME
+from steps.core.declare import SCRATCH_VOLUME
 from workflows import sizes
 
 USER = 65532

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.set_config.runbook import RUNBOOK
-from steps.set_config.step import set_config
-from steps.undo.step import drill_undo
+from steps.runbooks.set_config.runbook import RUNBOOK
+from steps.runbooks.set_config.step import set_config
+from steps.runs.rollback.step import drill_undo
 from workflows.pack import call, container, runbook, workflow_parameters
 
 DESCRIPTION = """\

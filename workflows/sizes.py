@@ -47,7 +47,7 @@ MOVING = _size("250m", "320Mi", "2Gi", cpu_limit="4")
 """Resources for a step that copies data.
 
 A backup uses up to its `memory` parameter, 256 MiB by default. With the maximum of 32 connections, it uses at most 1812
-MiB (:mod:`steps.backup.memory`).
+MiB (:mod:`steps.backups.dumping.memory`).
 """
 
 ARCHIVING = _size("100m", "288Mi", "512Mi")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hera.workflows import WorkflowTemplate
 
-from steps.schedules.start_for_clusters import start_for_clusters
+from steps.runbooks.start_for_clusters.step import start_for_clusters
 from workflows.pack import container
 from workflows.scheduled import schedule_template
 

@@ -8,7 +8,8 @@ from __future__ import annotations
 from hera.workflows import Steps, WorkflowTemplate
 from hera.workflows.models import Parameter
 
-from steps.schedules.start_for_clusters import GAME_DAY, start_for_clusters
+from steps.runbooks.start_for_clusters.step import start_for_clusters
+from steps.runs.schedules.start import GAME_DAY
 from workflows import metrics
 from workflows.pack import call, container, runbook
 

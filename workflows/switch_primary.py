@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.switch_primary.step import switch_primary
-from steps.undo.step import drill_undo
+from steps.runbooks.switch_primary.step import switch_primary
+from steps.runs.rollback.step import drill_undo
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MEASURING

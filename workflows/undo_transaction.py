@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hera.workflows import Step, Steps, WorkflowTemplate
 
-from steps.undo.step import drill_undo
-from steps.undo_transaction.step import undo_preflight, undo_transaction
+from steps.runbooks.undo_transaction.step import undo_preflight, undo_transaction
+from steps.runs.rollback.step import drill_undo
 from workflows.drills import approval_of, told_folder
 from workflows.overrides import AFTER_FAILURE
 from workflows.pack import call, container, runbook, workflow_parameters

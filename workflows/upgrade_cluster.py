@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from hera.workflows import Steps, WorkflowTemplate
 
-from steps.backup.step import backup
-from steps.undo.step import drill_undo
-from steps.upgrade_cluster.runbook import RUNBOOK
-from steps.upgrade_cluster.step import check_upgrade, upgrade_cluster
+from steps.runbooks.backup.step import backup
+from steps.runbooks.upgrade_cluster.runbook import RUNBOOK
+from steps.runbooks.upgrade_cluster.step import check_upgrade, upgrade_cluster
+from steps.runs.rollback.step import drill_undo
 from workflows.pack import call, container, runbook, workflow_parameters
 from workflows.sizes import MEASURING, MOVING
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from hera.workflows import Artifact, Parameter, Step, Steps, WorkflowTemplate
 from hera.workflows.models import EnvVar
 
-from steps.verify_backup.checks import verify_checks
-from steps.verify_backup.objects import verify_objects
-from steps.verify_backup.prepare import verify_prepare
-from steps.verify_backup.record import ORDER
-from steps.verify_backup.replay import verify_replay
-from steps.verify_backup.report import verify_late_report, verify_report
-from steps.verify_backup.restore import verify_restore
-from steps.verify_backup.scratch_cluster import verify_remove, verify_scratch
+from steps.backups.scratch.cluster import verify_remove, verify_scratch
+from steps.backups.scratch.records import ORDER
+from steps.runbooks.verify_backup.checks import verify_checks
+from steps.runbooks.verify_backup.objects import verify_objects
+from steps.runbooks.verify_backup.prepare import verify_prepare
+from steps.runbooks.verify_backup.replay import verify_replay
+from steps.runbooks.verify_backup.report import verify_late_report, verify_report
+from steps.runbooks.verify_backup.restore import verify_restore
 from workflows.pack import REPORT_FOLDER, artifact_name, container, runbook, workflow_parameters
 from workflows.sizes import MOVING
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hera.workflows import CronWorkflow
 from hera.workflows.models import ConfigMapKeySelector, Parameter, ValueFrom, WorkflowTemplateRef
 
-from steps.mysql.innodbcluster import GAME_DAY_LABEL
+from steps.cluster.spec.innodbcluster import GAME_DAY_LABEL
 from workflows.pack import LINE, PART_OF, TITLE
 from workflows.start_game_days import SKIP
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from steps.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket
 
 
 @contextmanager

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from mysql_group import ROOT, Server
 
-from steps.mysql.connection import SERVER_PORT, query, session
+from steps.clients.mysql.connection import SERVER_PORT, query, session
 
 CLIENTS = 16
 _TEN_ROWS = ", ".join(["(NULL, RAND() * 1000000, HEX(RANDOM_BYTES(30)), NOW())"] * 10)

@@ -12,11 +12,11 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from steps.kube.client import Kube, Object, connect
-from steps.kube.errors import NotFound, Unreachable
-from steps.kube.workflows import OVER
-from steps.mysql.topology import Topology, read_topology
-from steps.polling import poll
+from steps.clients.kube.client import Kube, Object, connect
+from steps.clients.kube.errors import NotFound, Unreachable
+from steps.clients.kube.workflows import OVER
+from steps.cluster.topology import Topology, read_topology
+from steps.core.polling import poll
 from tiphys.local.api import client
 from tiphys.local.api.registry import KINDS
 from tiphys.local.process.settings import NAMESPACE

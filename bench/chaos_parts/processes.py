@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from chaos_parts.platform import Platform
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.platform.record import Record
 from tiphys.local.process.launch import main_process
 from tiphys.local.process.proc_stat import read_stat

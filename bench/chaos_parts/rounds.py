@@ -12,8 +12,8 @@ from chaos_parts.drills import FEW_CLIENTS, Drill, spread
 from chaos_parts.platform import Platform, Stuck
 from chaos_parts.processes import hold_down, kill, victims
 from chaos_parts.traces import Traces, dump
-from steps.errors import StepError
-from steps.polling import poll
+from steps.core.errors import StepError
+from steps.core.polling import poll
 
 PERIOD_SECONDS = 300.0
 """Interval of the `reap` CronWorkflow."""

@@ -8,12 +8,13 @@ from typing import Any
 
 from chaos_parts.platform import Platform
 from chaos_parts.processes import of_platform
-from steps.errors import StepError
-from steps.kube import cordon
-from steps.kube.client import Object
-from steps.kube.pods import is_ready
-from steps.locks.journal import JOURNAL_CONFIGMAP
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Object
+from steps.clients.kube.pods import is_ready
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
+from steps.core.errors import StepError
 from tiphys.local.api.errors import ApiError
 
 MARK = "tiphys.dev/"

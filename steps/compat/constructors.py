@@ -9,7 +9,7 @@ from typing import Any
 
 def kube(current: Callable[..., None], self: Any, connection: Any, namespace: str) -> None:
     """Accept an `ApiClient` of the official Kubernetes client in place of a `Connection`."""
-    from steps.kube.connection import Connection
+    from steps.clients.kube.connection import Connection
 
     # Avoid importing the official Kubernetes client, because the import is slow.
     # If that client has not been imported yet, `connection` cannot be an `ApiClient`.

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from steps.dumps.ddl_reader import statements
-from steps.dumps.metadata import RestorePlan
-from steps.errors import StepError
-from steps.log import log
-from steps.restore.gtids import MAX_TRANSACTIONS
-from steps.restore.objects import run_statements
+from steps.backups.dumps.ddl_reader import statements
+from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.loading.gtids import MAX_TRANSACTIONS
+from steps.backups.loading.objects import run_statements
+from steps.core.errors import StepError
+from steps.core.log import log
 
 _Function = Callable[..., Any]
 

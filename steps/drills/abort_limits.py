@@ -7,13 +7,13 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
+from steps.clients.kube.client import Kube
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.drills.faults.samples import GroupSnapshot
 from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
 from steps.drills.parameters import DrillParameters
-from steps.errors import StepError
-from steps.faults.samples import GroupSnapshot
-from steps.kube.client import Kube
-from steps.log import log
-from steps.workload.attempts import Attempt
+from steps.drills.workload.attempts import Attempt
 
 WRITE_BUDGET_FACTOR, MIN_WRITE_LIMIT_SECONDS = 4.0, 120.0
 """The default abort limit for write downtime is four times the downtime budget, but at least 120 seconds."""

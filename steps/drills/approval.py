@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
-from steps.declare import option, step
-from steps.errors import Refused
+from steps.core.declare import option, step
+from steps.core.errors import Refused
 
 
 @step("drill-approval")

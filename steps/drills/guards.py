@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from steps.binlogs.divergence import ADVICE, MemberComparison, compare_members
-from steps.errors import Refused
-from steps.faults.fault import Fault, FaultContext
-from steps.kube.client import Kube
-from steps.kube.declared import read_declarations
-from steps.kube.kubectl import kubectl
-from steps.kube.production import is_production
-from steps.locks.cluster_lock import ClusterLock, locked_message, read
-from steps.mysql.cluster_set import ClusterSet
-from steps.mysql.connection import root_credentials
-from steps.mysql.topology import Topology
-from steps.mysql.waiting import read_settled_cluster
+from steps.clients.kube.client import Kube
+from steps.clients.kube.kubectl import kubectl
+from steps.cluster.cluster_set import ClusterSet
+from steps.cluster.credentials import root_credentials
+from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
+from steps.cluster.locks.cluster_lock import ClusterLock, locked_message, read
+from steps.cluster.policy.declared import read_declarations
+from steps.cluster.policy.production import is_production
+from steps.cluster.topology import Topology
+from steps.cluster.waiting import read_settled_cluster
+from steps.core.errors import Refused
+from steps.drills.faults.fault import Fault, FaultContext
 
 ALLOWED_LABEL = "tiphys.dev/drills"
 ENVIRONMENT_LABEL = "tiphys.dev/environment"

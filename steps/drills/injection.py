@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import threading
 
+from steps.core.log import log
+from steps.drills.faults.evidence import Target
+from steps.drills.faults.fault import Fault, FaultContext
 from steps.drills.measurement import Measurement
 from steps.drills.target import rollback_state
-from steps.faults.evidence import Target
-from steps.faults.fault import Fault, FaultContext
-from steps.log import log
-from steps.workload.clock import Clock
+from steps.drills.workload.clock import Clock
 
 INJECTION_END_TIMEOUT = 12.0
 """Time to wait at the end of a drill for a running `inject` or `stop` call.

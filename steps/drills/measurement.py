@@ -13,16 +13,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from steps.declare import artifact, outputs_folder, parameter
-from steps.errors import BadParameters, StepError
-from steps.faults.evidence import Evidence, Proof, ServerProcess, Target
-from steps.faults.samples import GroupSnapshot, MemberSample, PodSample, group_snapshots
-from steps.log import log
-from steps.mysql.topology import Member, View
-from steps.workload.attempts import Attempt, Outcome
-from steps.workload.clock import Stall
-from steps.workload.http_clients import Request
-from steps.workload.write_clients import ClientHistory, ClientRecord
+from steps.cluster.topology import Member, View
+from steps.core.declare import artifact, outputs_folder, parameter
+from steps.core.errors import BadParameters, StepError
+from steps.core.log import log
+from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target
+from steps.drills.faults.samples import GroupSnapshot, MemberSample, PodSample, group_snapshots
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.clock import Stall
+from steps.drills.workload.http_clients import Request
+from steps.drills.workload.write_clients import ClientHistory, ClientRecord
 
 SCHEMA = 1
 """File format version. Increment it if older releases would misread the file."""
@@ -72,7 +72,7 @@ class Measurement(ClientHistory):
         evictions: For a node drain, one record per evicted pod. Times are seconds since the drain started.
         requests: HTTP requests to the application. Empty if no application was monitored.
         placement: For a node drain, the members that shared a node afterwards and the action taken
-            (:mod:`steps.node_drain_drill.spread`).
+            (:mod:`steps.drills.faults.drain.spread`).
     """
 
     run: str
@@ -270,7 +270,7 @@ def keep(path: Path) -> None:
     executor collects the outputs while the step is still ending the fault and has not written the file yet
     (`signalContainers` in workflow/controller/pod/queue.go; observed with 4.1.2).
     """
-    from steps.s3.bucket import Bucket
+    from steps.clients.s3.bucket import Bucket
 
     try:
         bucket = Bucket.from_environment(connections=1)

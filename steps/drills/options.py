@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
-from steps.declare import option
-from steps.faults.registry import FAULTS
+from steps.core.declare import option
+from steps.drills.faults.registry import FAULTS
 
 fault = option(
     "--fault",

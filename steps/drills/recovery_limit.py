@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.faults.evidence import Target
-from steps.faults.fault import Fault
+from steps.drills.faults.evidence import Target
+from steps.drills.faults.fault import Fault
 
 OPERATOR_SECONDS = 30.0
 """Interval at which Oracle's operator retries a new pod that has not joined the group.

@@ -15,7 +15,16 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 
+from steps.clients.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
+from steps.cluster import ledger as ledger_table
+from steps.cluster.locks import cluster_lock
+from steps.cluster.locks.hold import acquire_lock
+from steps.core.errors import Refused
+from steps.core.log import log
 from steps.drills.abort_limits import AbortLimits, KillSwitch, StopReason, last_acknowledged
+from steps.drills.faults.evidence import Evidence, Proof, Target
+from steps.drills.faults.fault import Fault, FaultContext
+from steps.drills.faults.samples import GroupSnapshot, GroupViewAggregator
 from steps.drills.guards import DrillFacts, require_safe
 from steps.drills.injection import Injection
 from steps.drills.measurement import Measurement
@@ -31,21 +40,13 @@ from steps.drills.target import (
     require_preconditions,
     rollback_state,
 )
-from steps.errors import Refused
-from steps.faults.evidence import Evidence, Proof, Target
-from steps.faults.fault import Fault, FaultContext
-from steps.faults.samples import GroupSnapshot, GroupViewAggregator
-from steps.locks import cluster_lock
-from steps.locks.hold import acquire_lock
-from steps.log import log
-from steps.mysql.connection import ROUTER_RO_PORT, ROUTER_RW_PORT, SERVER_PORT, require_verified_router, session
-from steps.workload import http_clients, ledger_table
-from steps.workload.app_endpoint import AppEndpoint
-from steps.workload.attempts import Attempt, Outcome
-from steps.workload.clock import Clock, Heartbeat
-from steps.workload.http_summary import as_attempts
-from steps.workload.steady_state import STEADY_LIMIT_SECONDS, steady_since, unsteady
-from steps.workload.write_clients import Endpoint, WorkloadClients
+from steps.drills.workload import http_clients
+from steps.drills.workload.app_endpoint import AppEndpoint
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.clock import Clock, Heartbeat
+from steps.drills.workload.http_summary import as_attempts
+from steps.drills.workload.steady_state import STEADY_LIMIT_SECONDS, steady_since, unsteady
+from steps.drills.workload.write_clients import Endpoint, WorkloadClients
 
 TICK_SECONDS = 0.05
 PROOF_SECONDS = 0.2

@@ -7,13 +7,13 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from steps.errors import StepError
-from steps.faults.samples import ROUTER_CONTAINER, SERVER_CONTAINER, MemberSample, PodSample, pod_sample
-from steps.kube.client import Kube
-from steps.log import log
-from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, close, connect, query
-from steps.mysql.topology import query_view
-from steps.workload.clock import Clock
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, Credentials, close, connect, query
+from steps.cluster.topology import query_view
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.drills.faults.samples import ROUTER_CONTAINER, SERVER_CONTAINER, MemberSample, PodSample, pod_sample
+from steps.drills.workload.clock import Clock
 
 MEMBER_SECONDS = 0.1
 """Interval between samples of each member."""

@@ -10,14 +10,14 @@ from typing import Any
 
 import mysql.connector
 
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.cluster_set import read_cluster_set
+from steps.cluster.topology import Member, Topology
+from steps.core.errors import Refused, Temporary
+from steps.drills.faults.evidence import Target
+from steps.drills.faults.fault import Fault, FaultContext
+from steps.drills.faults.samples import pod_sample
 from steps.drills.sampler import GroupSampler
-from steps.errors import Refused, Temporary
-from steps.faults.evidence import Target
-from steps.faults.fault import Fault, FaultContext
-from steps.faults.samples import pod_sample
-from steps.mysql.cluster_set import read_cluster_set
-from steps.mysql.connection import SERVER_PORT, query, session
-from steps.mysql.topology import Member, Topology
 
 SETTINGS = (
     "group_replication_member_expel_timeout",

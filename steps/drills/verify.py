@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from steps.declare import artifact, input_file, outputs_folder, parameter, step, target_options
+from steps.core.declare import artifact, input_file, outputs_folder, parameter, step, target_options
 from steps.drills import options
 from steps.drills.measurement import FILE as MEASUREMENT
 
@@ -28,9 +28,9 @@ class VerifyOutputs:
 @input_file("--measurement", MEASUREMENT, "Measurement file written by drill-measure.")
 def drill_verify(namespace: str, cluster: str, keep_ledger: bool, measurement: Path) -> VerifyOutputs:
     """Wait for the members to catch up, then check that each has every acknowledged write."""
+    from steps.core.errors import BadParameters
     from steps.drills.measurement import load
-    from steps.errors import BadParameters
-    from steps.workload import verification
+    from steps.drills.workload import verification
 
     measured = load(measurement)
     if measured.cluster != cluster:
@@ -41,8 +41,8 @@ def drill_verify(namespace: str, cluster: str, keep_ledger: bool, measurement: P
 
 def write_verification(measured: Measurement, folder: Path, *, keep_ledger: bool) -> Path:
     """Verify a drill's writes on every member, save the result in `folder`, and return the file's path."""
-    from steps.kube.client import connect
-    from steps.workload.verification import save, verify
+    from steps.clients.kube.client import connect
+    from steps.drills.workload.verification import save, verify
 
     path = folder / FILE
     save(verify(connect(measured.namespace), measured, keep_ledger=keep_ledger), path)

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from real import NAMESPACE, RUN_LABEL, CommandFailed, Object, Real, RecordDrain, wait_for
 
-from steps.kube import cordon
-from steps.kube.client import Kube, connect
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Kube, connect
 
 KUBECONFIG = "TIPHYS_E2E_KUBECONFIG"
 """Environment variable with the kubeconfig of the test cluster.

@@ -10,14 +10,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from real import NAMESPACE, Real
 
-from steps.errors import Refused
-from steps.kube import cordon
-from steps.kube.client import Kube
-from steps.kube.errors import Forbidden
-from steps.locks import cluster_lock
-from steps.node_drain_drill.fault import NAME, uncordon_all
-from steps.reap.step import reap
-from steps.undo.step import drill_undo
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Kube
+from steps.clients.kube.errors import Forbidden
+from steps.cluster.locks import cluster_lock
+from steps.core.errors import Refused
+from steps.drills.faults.drain.fault import NAME, uncordon_all
+from steps.runbooks.reap.step import reap
+from steps.runs.rollback.step import drill_undo
 
 
 def note(workflow: str) -> cordon.Cordon:

@@ -11,13 +11,13 @@ import pytest
 from real import NAMESPACE, Object, Real, RecordDrain, uids, wait_for
 from workloads import budget, lone_pod, pod_spec, workload
 
-from steps.errors import StepError
-from steps.faults.evidence import Target
-from steps.faults.fault import FaultContext
-from steps.faults.samples import PodSample
-from steps.kube import cordon
-from steps.kube.client import CLUSTER_LABEL, Kube
-from steps.kube.drain import (
+from steps.clients.kube import cordon
+from steps.clients.kube.client import CLUSTER_LABEL, Kube
+from steps.clients.kube.pods import why_not_ready
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.topology import Member, Topology
+from steps.core.errors import StepError
+from steps.drills.faults.drain.eviction import (
     FINISHED,
     LOOK_SECONDS,
     MIRROR_ANNOTATION,
@@ -30,11 +30,11 @@ from steps.kube.drain import (
     drain,
     pods_on,
 )
-from steps.kube.pods import why_not_ready
-from steps.mysql.connection import Credentials
-from steps.mysql.topology import Member, Topology
-from steps.node_drain_drill.fault import DrainNode
-from steps.node_drain_drill.inventory import DrainOptions, NodeInventory, inspect_node
+from steps.drills.faults.drain.fault import DrainNode
+from steps.drills.faults.drain.inventory import DrainOptions, NodeInventory, inspect_node
+from steps.drills.faults.evidence import Target
+from steps.drills.faults.fault import FaultContext
+from steps.drills.faults.samples import PodSample
 
 
 def group(name: str) -> Topology:
@@ -62,7 +62,7 @@ def servers(
 ) -> Iterator[str]:
     """Create three server pods, with the first on the node to drain and the others elsewhere."""
     # The pods do not run MySQL, so skip the check of the group that precedes a server's eviction.
-    monkeypatch.setattr("steps.node_drain_drill.fault.reason_to_keep", lambda *_: "")
+    monkeypatch.setattr("steps.drills.faults.drain.fault.reason_to_keep", lambda *_: "")
     term = {"labelSelector": {"matchLabels": {"app": cluster}}, "topologyKey": "kubernetes.io/hostname"}
     apart = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]}
     spec = pod_spec(cluster, end=1, empty_dir=True, affinity={"podAntiAffinity": apart})

@@ -7,9 +7,9 @@ import os
 from real import HOSTNAME, NAMESPACE, RUN_LABEL, Real, RecordDrain, uids, wait_for
 from workloads import budget, pod_spec, workload
 
-from steps.kube import cordon
-from steps.kube.client import Kube
-from steps.kube.drain import Policy, decide, describe_remaining, drain, drain_timeout, pods_on
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Kube
+from steps.drills.faults.drain.eviction import Policy, decide, describe_remaining, drain, drain_timeout, pods_on
 
 WANTED = int(os.environ.get("TIPHYS_E2E_PODS", "100"))
 """Number of pods to create, limited by the node's capacity."""

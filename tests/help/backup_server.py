@@ -20,11 +20,11 @@ from mysql_group import ROOT, SETTINGS, Server, as_new, free_ports
 from platform_help import own_subnet
 from waiting import eventually
 
-from steps.mysql.connection import query, session
-from steps.mysql.topology import Member, Topology
-from steps.s3.bucket import Bucket
-from steps.s3.inventory import abort_upload, list_uploads
-from steps.s3.settings import Settings
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.inventory import abort_upload, list_uploads
+from steps.clients.s3.settings import Settings
+from steps.cluster.topology import Member, Topology
 from tiphys.local.mysql import packages as mysql_packages
 from tiphys.local.s3.programs import find_versitygw, keeps_attributes
 

@@ -11,22 +11,22 @@ from backup_server import alone, wait_for_a_free_name
 from mysql_group import GROUP, ROOT
 from waiting import eventually
 
-from steps.archive_binlogs.account import account_for, create_account
-from steps.archive_binlogs.archiver import Archiver
-from steps.archive_binlogs.history import end_history, history_of, open_history
-from steps.archive_binlogs.lineage import HistoryForked
-from steps.archive_binlogs.members import read_logs
-from steps.archive_binlogs.monitor import Monitor
-from steps.backup.step import back_up
-from steps.binlogs.piece_file import open_piece
-from steps.binlogs.plan import RecoveryTarget, plan_recovery
-from steps.binlogs.replay import executed
-from steps.dumps.catalog import read_catalog
-from steps.dumps.encryption import Keyring
-from steps.dumps.server_schema import Selection
-from steps.errors import StepError
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
+from steps.backups.binlogs.archive.piece_file import open_piece
+from steps.backups.binlogs.lineage import HistoryForked
+from steps.backups.binlogs.members import read_logs
+from steps.backups.binlogs.replay.channel import executed
+from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.encryption import Keyring
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.core.errors import StepError
+from steps.runbooks.archive_binlogs.account import account_for, create_account
+from steps.runbooks.archive_binlogs.archiver import Archiver
+from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
+from steps.runbooks.archive_binlogs.monitor import Monitor
+from steps.runbooks.backup.step import back_up
 
 
 @contextmanager

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.kube.client import Kube
-from steps.locks.journal import JOURNAL_CONFIGMAP
+from steps.clients.kube.client import Kube
+from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
 
 
 def make_book(kube: Kube) -> None:

@@ -4,14 +4,14 @@ from dataclasses import replace
 from functools import cache
 from typing import Any
 
+from steps.cluster.topology import Member, View
+from steps.drills.faults.evidence import Proof, Target
+from steps.drills.faults.samples import MemberSample, PodSample
 from steps.drills.measurement import Measurement
 from steps.drills.parameters import DrillParameters
-from steps.faults.evidence import Proof, Target
-from steps.faults.samples import MemberSample, PodSample
-from steps.mysql.topology import Member, View
-from steps.workload.attempts import Attempt, Outcome
-from steps.workload.verification import LedgerCopy, Verification, compare
-from steps.workload.write_clients import ClientRecord
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.verification import LedgerCopy, Verification, compare
+from steps.drills.workload.write_clients import ClientRecord
 
 PODS = {"uuid-a": "demo-0", "uuid-b": "demo-1", "uuid-c": "demo-2"}
 FAULT_AT = 4.0

@@ -4,12 +4,12 @@ import json
 import uuid
 from datetime import UTC, datetime, timedelta
 
-from steps.binlogs.archive import Archive
-from steps.binlogs.documents import History, Piece, Status
-from steps.dumps.manifest import Manifest
-from steps.game_day.history import folder, sortable_time
-from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
+from steps.backups.binlogs.archive.documents import History, Piece, Status
+from steps.backups.binlogs.archive.layout import Archive
+from steps.backups.catalog.manifest import Manifest
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.runbooks.game_day.history import folder, sortable_time
 
 HOURLY = {"workflows.argoproj.io/cron-workflow": "check-all-clusters"}
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.game_day import plan
-from steps.game_day.history import Record
-from steps.game_day.state import DrillRun, State, SteadyCheck
+from steps.runbooks.game_day import plan
+from steps.runbooks.game_day.history import Record
+from steps.runbooks.game_day.state import DrillRun, State, SteadyCheck
 
 STARTED = "2026-11-25T10:00:00+00:00"
 

@@ -22,7 +22,7 @@ from waiting import eventually
 from eventsources.runbooks import event_source
 from eventsources.triggerable import Runbook
 from sensors.runbooks import sensor
-from steps.parameters import CLUSTER_NAME, Parameter
+from steps.core.parameters import CLUSTER_NAME, Parameter
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.parameters import Parameter
+from steps.core.parameters import Parameter
 
 OURS = "dba/runbooks"
 DELIVERY = "72d3162e-cc78-11e3-81ab-4c9367dc0958"

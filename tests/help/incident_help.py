@@ -11,8 +11,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from steps.incident_report.evidence import Evidence, MemberState, container_runs
-from steps.mysql.topology import Member, View
+from steps.cluster.topology import Member, View
+from steps.runbooks.incident_report.evidence import Evidence, MemberState, container_runs
 
 PODS = ("demo-0", "demo-1", "demo-2")
 GROUP = "074fbc20-1d87-5ebc-91e2-43a5dca46a12"

@@ -6,7 +6,7 @@ from tempfile import NamedTemporaryFile
 
 import pytest
 
-from steps.kube import installation
+from steps.clients.kube import installation
 
 US = installation.fingerprint(b"our CA")
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from platform_help import free_ports, own_subnet
 
-from steps.mysql.connection import Credentials, close, connect, query
+from steps.clients.mysql.connection import Credentials, close, connect, query
 from tiphys.local.innodbcluster.metadata import SCHEMA, schema_statements
 from tiphys.local.mysql import packages as mysql_packages
 

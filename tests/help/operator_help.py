@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from steps.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet
 from tiphys.local.operator.decide import seeds
 from tiphys.local.operator.member import Member, Peer, View
 

@@ -8,16 +8,16 @@ from contextlib import contextmanager
 from backup_server import QUICK, alone, test_address, unique_cluster
 from mysql_group import ROOT, SETTINGS, Server, free_ports
 
-from steps.backup.step import back_up
-from steps.dumps.encryption import Keyring
-from steps.dumps.layout import backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.mysql.connection import query, quoted, session
-from steps.physical.donor_session import CLONE_LOCK
-from steps.physical.protocol import START
-from steps.physical.recorder import Recorder
-from steps.physical.stored import PhysicalBackup
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.encryption import Keyring
+from steps.backups.physical.donor_session import CLONE_LOCK
+from steps.backups.physical.protocol import START
+from steps.backups.physical.recorder import Recorder
+from steps.backups.physical.stored import PhysicalBackup
+from steps.clients.mysql.connection import query, quoted, session
+from steps.runbooks.backup.step import back_up
 from tiphys.local.mysql import packages as mysql_packages
 
 KEY = {"TIPHYS_BACKUP_KEY": base64.b64encode(bytes(range(32))).decode()}

@@ -8,9 +8,9 @@ from binlog_help import Archived, sql
 from mysql_group import ROOT, as_new
 from server_fixtures import new_bucket
 
-from steps.dumps.source_settings import LIMITS, RESULTS
-from steps.restore.recovery import recover
-from steps.restore.rows import Target
+from steps.backups.dumps.source_settings import LIMITS, RESULTS
+from steps.backups.loading.rows import Target
+from steps.backups.recovery.run import recover
 
 SECOND_ADDRESS = test_address(96, 42)
 CHANGED_SETTINGS = (*RESULTS, *LIMITS, "partial_revokes", "event_scheduler")

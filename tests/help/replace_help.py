@@ -15,13 +15,13 @@ from backup_server import alone
 from killing import Killed
 from mysql_group import ROOT
 
-from steps.backup.step import back_up
-from steps.dumps.layout import backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import FolderSource, S3Source, read_all
-from steps.mysql import driver
-from steps.mysql.connection import query, quoted
-from steps.s3.bucket import Bucket
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import FolderSource, S3Source, read_all
+from steps.clients.mysql import driver
+from steps.clients.mysql.connection import query, quoted
+from steps.clients.s3.bucket import Bucket
+from steps.runbooks.backup.step import back_up
 
 READS = re.compile(r"\s*(SELECT|SHOW|USE|(/\*!\d+ )?SET (?!GLOBAL))", re.IGNORECASE)
 

@@ -17,7 +17,7 @@ import mysql.connector
 from mysql_group import ROOT
 from waiting import eventually
 
-from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, close, connect, query
+from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, close, connect, query
 
 
 @contextmanager

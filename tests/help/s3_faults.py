@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
 
-from steps.s3.bucket import Bucket
-from steps.s3.settings import Settings
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.settings import Settings
 from tiphys.local.s3 import programs
 
 ALWAYS = 10**9

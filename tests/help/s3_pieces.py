@@ -6,12 +6,13 @@ import uuid
 from datetime import UTC, datetime, timedelta
 from zlib import crc32
 
-from steps.binlogs.archive import Archive
-from steps.binlogs.documents import History, Piece, Status
-from steps.binlogs.events import EPOCH, FORMAT_DESCRIPTION, GTID, HEADER, Event, Transaction
-from steps.binlogs.piece_file import PieceWriter
-from steps.dumps.manifest import Manifest
-from steps.mysql.gtid import Gtid, GtidSet
+from steps.backups.binlogs.archive.documents import History, Piece, Status
+from steps.backups.binlogs.archive.layout import Archive
+from steps.backups.binlogs.archive.piece_file import PieceWriter
+from steps.backups.catalog.manifest import Manifest
+from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, GTID, HEADER, Event, Transaction
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.core.timestamps import EPOCH
 
 WRITE_ROWS = 30
 

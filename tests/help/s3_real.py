@@ -12,7 +12,7 @@ from pathlib import Path
 from botocore.exceptions import BotoCoreError, ClientError
 from platform_help import own_subnet
 
-from steps.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3 import programs
 from tiphys.local.s3.credentials import Credentials, list_bucket, load_or_make

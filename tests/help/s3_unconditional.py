@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from botocore.exceptions import ClientError
 
-from steps.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket
 
 
 def client_error(status, code, message=""):

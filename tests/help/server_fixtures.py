@@ -9,7 +9,7 @@ from apiserver_help import ApiServer
 from backup_server import test_address, versity_bucket
 from s3_faults import faulty_s3
 
-from steps.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket
 
 S3_NETWORK = 96
 

@@ -5,14 +5,14 @@ from datetime import UTC, datetime, timedelta
 
 from botocore.exceptions import ClientError
 
-from steps.dumps.catalog import read_catalog
-from steps.dumps.manifest import File, Manifest
-from steps.prune_backups.binlogs import prune_binlogs
-from steps.prune_backups.ownership import Ownership
-from steps.prune_backups.removal import apply, finish_removals
-from steps.prune_backups.retention import RetentionRules
-from steps.prune_backups.step import make_plan
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.manifest import File, Manifest
+from steps.clients.s3.bucket import Bucket
+from steps.runbooks.prune_backups.binlogs import prune_binlogs
+from steps.runbooks.prune_backups.ownership import Ownership
+from steps.runbooks.prune_backups.removal import apply, finish_removals
+from steps.runbooks.prune_backups.retention import RetentionRules
+from steps.runbooks.prune_backups.step import make_plan
 
 NOW = datetime.now(UTC)
 PREFIX = "team-a/"

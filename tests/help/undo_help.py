@@ -12,14 +12,14 @@ from pathlib import Path
 from binlog_help import sql
 from mysql_group import ROOT
 
-from steps.archive_binlogs.members import read_logs
-from steps.binlogs.archive import archives_of
-from steps.dumps.catalog import parse_time
-from steps.errors import Temporary
-from steps.mysql.gtid import GtidSet
-from steps.s3.bucket import Bucket
-from steps.undo_transaction.request import CONFLICTS_FILE, Cluster, Request
-from steps.undo_transaction.run import undo
+from steps.backups.binlogs.archive.layout import archives_of
+from steps.backups.binlogs.members import read_logs
+from steps.backups.catalog.listing import parse_time
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import Temporary
+from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, Cluster, Request
+from steps.runbooks.undo_transaction.run import undo
 
 
 def live_cluster(name, created, addresses, bucket):

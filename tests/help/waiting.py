@@ -5,7 +5,7 @@ import inspect
 import threading
 import time
 
-from steps.polling import Clock
+from steps.core.polling import Clock
 
 TIMEOUT_SECONDS = 120.0
 """Default timeout for a condition. It allows for a heavily loaded machine, and only a failing test waits this long."""

@@ -9,11 +9,11 @@ from typing import Any
 
 from platform_run import Platform
 
-from steps.kube.pods import is_ready, name_of, why_not_ready
-from steps.mysql.connection import root_credentials
-from steps.mysql.topology import Topology, read_topology
-from steps.mysql.waiting import read_cluster
-from steps.polling import poll
+from steps.clients.kube.pods import is_ready, name_of, why_not_ready
+from steps.cluster.credentials import root_credentials
+from steps.cluster.topology import Topology, read_topology
+from steps.cluster.waiting import read_cluster
+from steps.core.polling import poll
 
 HEALTHY_SECONDS = 180.0
 LINES = 5

@@ -11,7 +11,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.informer import Informer
 from tiphys.local.innodbcluster import names

@@ -14,8 +14,9 @@ from typing import NamedTuple
 import mysql.connector
 from platform_run import wait_for
 
-from steps.errors import StepError
-from steps.mysql.connection import ROUTER_RW_PORT, query, root_credentials, session
+from steps.clients.mysql.connection import ROUTER_RW_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.core.errors import StepError
 
 CLIENTS, CUSTOMERS = 4, 2000
 ACTIVE = range(50, CUSTOMERS + 1, 50)

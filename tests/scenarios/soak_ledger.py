@@ -14,13 +14,14 @@ from platform_run import wait_for
 from replace_help import drop_schemas
 from shop_clients import CLIENTS, ShopClients
 
-from steps.dumps.metadata import read_plan
-from steps.errors import StepError
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.physical.stored import PhysicalBackup
-from steps.physical.unpack import unpack
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.backups.physical.stored import PhysicalBackup
+from steps.backups.physical.unpack import unpack
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.core.errors import StepError
 
 SIDES = ("debits", "credits")
 STOCK_TABLES, STOCK_ROWS = [f"t{number}" for number in range(4)], 1000

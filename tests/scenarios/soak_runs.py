@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from platform_run import FINAL_PHASES, Finished
 
-from steps.errors import StepError
-from steps.mysql.connection import SERVER_PORT, query, session
-from steps.mysql.topology import server_addresses
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.topology import server_addresses
+from steps.core.errors import StepError
 
 RUN_SECONDS = 900
 LEGAL_EXITS = {0, 10, 75}

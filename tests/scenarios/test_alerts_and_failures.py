@@ -11,14 +11,15 @@ from alerts_help import alertmanager
 from cluster_health import wait_until_healthy
 from platform_run import Finished, Platform, kill_server, wait_for
 
-from steps.alerts.dispatch_failure import STABLE, TOGETHER
-from steps.alerts.incidents import read_incident
-from steps.alerts.targets import INCIDENTS_LABEL
-from steps.kube.pods import name_of
-from steps.kube.workflows import is_over, outputs_of
-from steps.locks.record import SEEN_PRIMARY
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.topology import Member
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import is_over, outputs_of
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks.record import SEEN_PRIMARY
+from steps.cluster.topology import Member
+from steps.runbooks.dispatch_failure.step import STABLE, TOGETHER
+from steps.runs.incidents.start import read_incident
+from steps.runs.incidents.targets import INCIDENTS_LABEL
 
 pytestmark = pytest.mark.soak
 

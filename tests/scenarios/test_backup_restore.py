@@ -14,10 +14,11 @@ from cluster_health import topology, wait_until_healthy
 from platform_run import Platform, kill_server
 from waiting import eventually
 
-from steps.dumps.layout import FOLDER
-from steps.dumps.manifest import MANIFEST, Manifest
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumps.layout import FOLDER
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.credentials import root_credentials
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 

@@ -12,11 +12,12 @@ import pytest
 from cluster_health import topology, wait_until_healthy
 from platform_run import Finished, Platform, wait_for
 
-from steps.load_sample_data.data import TABLES
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.innodbcluster import SCRATCH_LABEL
-from steps.restore.gtids import MAX_TRANSACTIONS, intervals
-from steps.restore.step import wait_for_primary
+from steps.backups.loading.gtids import MAX_TRANSACTIONS, intervals
+from steps.backups.loading.primary import wait_for_primary
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.runbooks.load_sample_data.data import TABLES
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from platform_run import Platform
 
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.topology import read_topology
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.topology import read_topology
 
 pytestmark = pytest.mark.soak
 

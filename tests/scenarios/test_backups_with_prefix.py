@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 from platform_run import start, stop
 
-from steps.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 

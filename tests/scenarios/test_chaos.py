@@ -14,10 +14,11 @@ import pytest
 from cluster_health import topology, wait_until_healthy
 from platform_run import Platform, wait_for
 
-from steps.kube import cordon
-from steps.kube.pods import is_ready
-from steps.locks import cluster_lock, journal
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
+from steps.clients.kube import cordon
+from steps.clients.kube.pods import is_ready
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks import cluster_lock, journal
 
 pytestmark = pytest.mark.soak
 

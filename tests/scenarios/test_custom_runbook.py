@@ -9,7 +9,7 @@ import yaml
 from waiting import eventually
 
 from steps import api
-from steps.locks import cluster_lock
+from steps.cluster.locks import cluster_lock
 from workflows.pack import IMAGE
 
 PAGE = Path(__file__).parents[2] / "docs/python-api.md"

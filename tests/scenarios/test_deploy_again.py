@@ -9,10 +9,11 @@ import pytest
 from cluster_health import topology
 from platform_run import Platform, wait_for
 
-from steps.kube.client import Kube
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.mysql.old_server import OldServer
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.operator.old_server import OldServer
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 
 NAME = "again"
 SMALL: dict[str, Any] = {"cluster": NAME, "servers": 2, "routers": 1, "timeout_seconds": 100}

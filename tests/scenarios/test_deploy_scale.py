@@ -12,10 +12,11 @@ from cluster_health import topology, wait_until_healthy
 from operator_changes import Changes, recorded
 from platform_run import Finished, Platform
 
-from steps.errors import StepError
-from steps.health.storage import DISK_HIGH
-from steps.kube.pods import is_ready
-from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, root_credentials, session
+from steps.clients.kube.pods import is_ready
+from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.health.storage import DISK_HIGH
+from steps.core.errors import StepError
 
 
 def run_sql(platform: Platform, cluster: str, host: str, port: int, sql: str) -> list[Any]:

@@ -15,8 +15,9 @@ from cluster_health import topology, wait_until_healthy
 from operator_changes import Changes
 from platform_run import Platform, wait_for
 
-from steps.locks import cluster_lock
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks import cluster_lock
 
 EXAMPLE = Path(__file__).parents[2] / "examples/webapp"
 OUTPUTS = {

@@ -8,7 +8,7 @@ from pathlib import Path
 from platform_run import Platform
 from test_failover_drill import step_phases
 
-from steps.mysql.topology import read_topology
+from steps.cluster.topology import read_topology
 
 QUICK = "steady-seconds=1;settle-seconds=1;max-write-downtime-seconds=120"
 

@@ -14,8 +14,9 @@ import pytest
 from cluster_health import topology, wait_until_healthy
 from platform_run import Finished, Platform, wait_for
 
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.topology import Member
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.topology import Member
 
 CLUSTER = "orders"
 

@@ -13,7 +13,7 @@ from platform_help import free_network
 from platform_run import Platform
 from taken_port import taken_port
 
-from steps.load_sample_data.data import MIN_ROWS
+from steps.runbooks.load_sample_data.data import MIN_ROWS
 from tiphys.local.process.settings import Settings
 
 PROJECT = Path(__file__).parents[2]

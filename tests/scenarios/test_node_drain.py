@@ -11,8 +11,8 @@ from cluster_health import pending_work, topology, wait_until_healthy
 from platform_run import Platform, wait_for
 from test_failover_drill import ledgers, lock_of, phase, running_pods
 
-from steps.kube import cordon
-from steps.kube.pods import is_ready
+from steps.clients.kube import cordon
+from steps.clients.kube.pods import is_ready
 
 BUDGET = "holds-all"
 

@@ -4,7 +4,7 @@ import pytest
 from notify_help import receiving, secret
 from platform_run import Platform, wait_for
 
-from steps.kube.workflows import running_steps, suspended_nodes
+from steps.clients.kube.workflows import running_steps, suspended_nodes
 
 
 @pytest.mark.soak

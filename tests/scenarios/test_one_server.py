@@ -7,7 +7,8 @@ from collections.abc import Iterator
 import pytest
 from platform_run import Platform, older_version, wait_for
 
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
 from tiphys.local.mysql.packages import find
 
 

@@ -27,15 +27,15 @@ from shop_clients import NO_TABLE
 from soak_ledger import STOCK_TABLES, Ledger, check_dump, check_physical, is_whole, numbers, read_stock
 from soak_runs import Timeline
 
-from steps.dumps.catalog import finished_backups, read_catalog
-from steps.dumps.layout import backup_prefix
-from steps.dumps.metadata import read_plan
-from steps.dumps.source import S3Source
-from steps.errors import StepError
-from steps.locks import cluster_lock, journal
-from steps.mysql.connection import SERVER_PORT, query, session
-from steps.physical.stored import PhysicalBackup
-from steps.polling import poll
+from steps.backups.catalog.listing import finished_backups, read_catalog
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import S3Source
+from steps.backups.physical.stored import PhysicalBackup
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.locks import cluster_lock, journal
+from steps.core.errors import StepError
+from steps.core.polling import poll
 from tiphys.runs.api import Address, Cluster
 from tiphys.runs.s3 import bucket_of
 

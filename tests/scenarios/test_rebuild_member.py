@@ -16,9 +16,10 @@ from operator_changes import Changes
 from platform_run import Platform, wait_for
 from test_failover_drill import lock_of
 
-from steps.errors import Temporary
-from steps.kube.drain import WORKFLOW_LABEL
-from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, root_credentials, session
+from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.core.errors import Temporary
+from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 ERRANT = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1"

@@ -8,11 +8,11 @@ from cluster_health import topology
 from platform_run import wait_for
 from test_restore_point_in_time import Shop, connect
 
-from steps.kube.drain import WORKFLOW_LABEL
-from steps.locks import cluster_lock, journal
-from steps.mysql.connection import query
-from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
-from steps.verify_backup.scratch_cluster import scratch_name
+from steps.backups.scratch.cluster import scratch_name
+from steps.clients.mysql.connection import query
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
+from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 
 CLUSTER = "tables"
 

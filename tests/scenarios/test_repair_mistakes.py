@@ -26,9 +26,9 @@ from test_backup_restore import step_of
 from test_restore_point_in_time import Shop, connect
 from waiting import eventually
 
-from steps.kube.drain import WORKFLOW_LABEL
-from steps.locks import cluster_lock
-from steps.mysql.connection import query
+from steps.clients.mysql.connection import query
+from steps.cluster.locks import cluster_lock
+from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 
 CLUSTER = "mistakes"
 WRONG_DELETE = f"DELETE FROM shop.customers WHERE id <= {CUSTOMERS // 2}"

@@ -7,8 +7,9 @@ from chart_cluster import RESOURCES
 from cluster_health import topology
 from platform_run import Platform, wait_for
 
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster, root_secret
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest, new_cluster, root_secret
 from tiphys.local.innodbcluster.names import ANNOTATION_OPERATOR
 
 pytestmark = pytest.mark.soak

@@ -14,15 +14,16 @@ from platform_run import wait_for
 from test_restore_point_in_time import Shop, connect
 from waiting import eventually
 
-from steps.binlogs.divergence import compare_members
-from steps.dumps.encryption import SECRET
-from steps.errors import StepError
-from steps.kube.drain import WORKFLOW_LABEL
-from steps.locks import journal
-from steps.mysql.connection import query, root_credentials
-from steps.mysql.topology import server_addresses
-from steps.restore.physical.recipient import accepts
-from steps.verify_backup.scratch_cluster import scratch_name
+from steps.backups.encryption import SECRET
+from steps.backups.physical.seeding.recipient import accepts
+from steps.backups.scratch.cluster import scratch_name
+from steps.clients.mysql.connection import query
+from steps.cluster.credentials import root_credentials
+from steps.cluster.divergence import compare_members
+from steps.cluster.locks import journal
+from steps.cluster.topology import server_addresses
+from steps.core.errors import StepError
+from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 from tiphys.local.containers.init_db import NO_SUPERVISOR
 
 SOURCE, COPY = "files", "files-copy"

@@ -18,13 +18,15 @@ from cluster_health import topology, wait_until_healthy
 from platform_run import kill_server
 from waiting import eventually
 
-from steps.binlogs.divergence import compare_members
-from steps.binlogs.replay import executed, has_channel
-from steps.errors import StepError
-from steps.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, root_credentials, session
-from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import BINLOGS_LABEL
-from steps.verify_backup.scratch_cluster import scratch_name
+from steps.backups.binlogs.replay.channel import executed
+from steps.backups.scratch.cluster import scratch_name
+from steps.clients.mysql.connection import ROUTER_RW_PORT, SERVER_PORT, query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.credentials import root_credentials
+from steps.cluster.divergence import compare_members
+from steps.cluster.restores.recovery import has_channel
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.core.errors import StepError
 
 TABLES = ("orders", "payments")
 

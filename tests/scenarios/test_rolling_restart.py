@@ -10,10 +10,11 @@ from operator_changes import Changes
 from platform_run import Platform, kill_server, wait_for
 from test_failover_drill import ledgers, lock_of
 
-from steps.kube.pods import is_ready
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.topology import Topology
-from steps.mysql.waiting import ClusterSnapshot, read_cluster
+from steps.clients.kube.pods import is_ready
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.topology import Topology
+from steps.cluster.waiting import ClusterSnapshot, read_cluster
 
 TRIES = 5
 

@@ -7,10 +7,11 @@ import pytest
 from cluster_health import topology
 from platform_run import wait_for
 
-from steps.mysql.connection import Credentials, query, root_credentials
-from steps.mysql.innodbcluster import BINLOGS_LABEL
-from steps.mysql.primary import primary_session
-from steps.restore.physical.recipient import accepts
+from steps.backups.physical.seeding.recipient import accepts
+from steps.clients.mysql.connection import Credentials, query
+from steps.cluster.credentials import root_credentials
+from steps.cluster.primary import primary_session
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 

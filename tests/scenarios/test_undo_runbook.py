@@ -6,11 +6,11 @@ import pytest
 from platform_run import wait_for
 from test_restore_point_in_time import Shop, connect
 
-from steps.binlogs.replay import executed
-from steps.kube.drain import WORKFLOW_LABEL
-from steps.locks import cluster_lock
-from steps.mysql.connection import query
-from steps.mysql.innodbcluster import ENVIRONMENT_LABEL
+from steps.backups.binlogs.replay.channel import executed
+from steps.clients.mysql.connection import query
+from steps.cluster.locks import cluster_lock
+from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL
+from steps.drills.faults.drain.eviction import WORKFLOW_LABEL
 
 CLUSTER = "undo"
 ROWS = 400

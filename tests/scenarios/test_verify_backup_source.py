@@ -7,8 +7,8 @@ from cluster_health import topology
 from test_restore_point_in_time import connect
 from test_restore_point_in_time import shop as shop  # Imported as a pytest fixture.
 
-from steps.mysql.connection import query
-from steps.mysql.innodbcluster import BACKUPS_LABEL
+from steps.clients.mysql.connection import query
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
 
 ANNOTATION = "tiphys.dev/verify-backup"
 

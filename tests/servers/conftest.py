@@ -14,7 +14,7 @@ from recovery_help import archive_bucket, archive_client, copy, second_server, s
 from rerun_help import pytest_runtest_setup
 from server_fixtures import api, bucket, empty_bucket, faulty, kube, moto_bucket, moto_client, own_api, own_moto_bucket
 
-from steps.mysql.driver import tls_context
+from steps.clients.mysql.driver import tls_context
 from tiphys.local.s3.programs import find_versitygw
 
 __all__ = [

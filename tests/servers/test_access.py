@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from steps.kube.errors import Unreachable
+from steps.clients.kube.errors import Unreachable
 from tiphys.local.api.access import Access, ApiServerUnknown, access, in_cluster
 from tiphys.local.api.client import Kube
 from tiphys.local.containers import helper

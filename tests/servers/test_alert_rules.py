@@ -15,8 +15,8 @@ from types import SimpleNamespace
 import pytest
 from promtool_help import DAY, END, HOUR, MINUTE, Controller, Promtool, promtool, rendered_rules
 
-from steps.check_cluster.cluster_metrics import cluster_metrics
-from steps.health.backup_status import backup_status, judge_backups
+from steps.backups.status.backups import backup_status, judge_backups
+from steps.runs.inspection.cluster_metrics import cluster_metrics
 from tiphys.monitoring.dashboard import PANELS, dashboard
 from workflows.metrics import METRICS
 

@@ -11,18 +11,18 @@ from alerts_help import alert, payload, run_for_payload, stamp
 from book_help import make_book
 
 from sensors import tiphys_triggerable
-from steps.alerts import incidents
-from steps.alerts.dispatch_alerts import dispatch_alerts
-from steps.alerts.dispatch_failure import dispatch_failure
-from steps.alerts.incidents import INCIDENTS, Incident
-from steps.alerts.new_primary import notice_new_primary
-from steps.alerts.own_runs import arguments_of
-from steps.errors import BadParameters, Temporary
-from steps.kube import client
-from steps.kube.workflows import INSTANCE_LABEL
-from steps.locks.hold import hold_lock
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.mysql.topology import Member, Topology
+from steps.clients.kube import client
+from steps.clients.kube.workflows import INSTANCE_LABEL
+from steps.cluster.locks.hold import hold_lock
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.topology import Member, Topology
+from steps.core.errors import BadParameters, Temporary
+from steps.runbooks.dispatch_alerts.step import dispatch_alerts
+from steps.runbooks.dispatch_failure.step import dispatch_failure
+from steps.runs.incidents import start as incidents
+from steps.runs.incidents.new_primary import notice_new_primary
+from steps.runs.incidents.own_runs import arguments_of
+from steps.runs.incidents.start import INCIDENTS, Incident
 from tiphys.install import check_alerts
 from tiphys.install.kube import Kube as ToolKube
 from tiphys.runs.api import Address, Cluster

@@ -9,8 +9,8 @@ from binlog_help import Archived, sql
 from mysql_group import GROUP, mysql_group
 from waiting import eventually
 
-from steps.binlogs.archive import archives_of
-from steps.binlogs.piece_file import open_file
+from steps.backups.binlogs.archive.layout import archives_of
+from steps.backups.binlogs.archive.piece_file import open_file
 
 
 @pytest.fixture

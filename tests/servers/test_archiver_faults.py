@@ -12,11 +12,11 @@ from binlog_help import Archived, assert_holds_once, purge, sql
 from s3_faults import ALWAYS, Fault, bucket_of
 from waiting import eventually
 
-from steps.archive_binlogs.commits import read_commits
-from steps.archive_binlogs.history import open_history
-from steps.archive_binlogs.members import read_logs
-from steps.binlogs import stream
-from steps.s3 import retry
+from steps.backups.binlogs.commits import read_commits
+from steps.backups.binlogs.members import read_logs
+from steps.clients.mysql.binlog import stream
+from steps.clients.s3 import retry
+from steps.runbooks.archive_binlogs.history import open_history
 
 
 @pytest.fixture

@@ -13,19 +13,19 @@ from mysql_group import ROOT, as_new, mysql_group
 from recovery_help import borrowed
 from waiting import eventually
 
-from steps.archive_binlogs.history import open_history
-from steps.archive_binlogs.members import read_logs
-from steps.binlogs.archive import archives_of
-from steps.binlogs.plan import RecoveryTarget
-from steps.binlogs.spans import span_of
-from steps.dumps.catalog import read_catalog
-from steps.errors import Refused
-from steps.health.binlog_status import read_binlog_status
-from steps.mysql.gtid import GtidSet
-from steps.restore.recovery import recover
-from steps.restore.recovery_target import find_plan
-from steps.restore.rows import Target
-from steps.verify_backup.replay import check_archive
+from steps.backups.binlogs.archive.layout import archives_of
+from steps.backups.binlogs.archive.spans import span_of
+from steps.backups.binlogs.members import read_logs
+from steps.backups.binlogs.replay.plan import RecoveryTarget
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.loading.rows import Target
+from steps.backups.recovery.run import recover
+from steps.backups.recovery.target import find_plan
+from steps.backups.status.binlogs import read_binlog_status
+from steps.clients.mysql.gtid import GtidSet
+from steps.core.errors import Refused
+from steps.runbooks.archive_binlogs.history import open_history
+from steps.runbooks.verify_backup.replay import check_archive
 from tiphys.binlogs.status import history_lines, history_values
 
 

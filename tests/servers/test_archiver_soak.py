@@ -24,17 +24,17 @@ from binlog_help import assert_holds_once, purge, reset_gtids, sql
 from mysql_group import ROOT, mysql_group
 from waiting import eventually
 
-from steps.backup.step import back_up
-from steps.binlogs.archive import archives_of
-from steps.binlogs.piece_file import open_file
-from steps.binlogs.plan import RecoveryTarget
-from steps.dumps.server_schema import Selection
-from steps.errors import Refused, StepError
-from steps.kube.client import CLUSTER_LABEL
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster, root_secret
-from steps.restore.recovery_target import find_plan
+from steps.backups.binlogs.archive.layout import archives_of
+from steps.backups.binlogs.archive.piece_file import open_file
+from steps.backups.binlogs.replay.plan import RecoveryTarget
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.recovery.target import find_plan
+from steps.clients.kube.client import CLUSTER_LABEL
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster, root_secret
+from steps.core.errors import Refused, StepError
+from steps.runbooks.backup.step import back_up
 from tiphys.local.mysql import packages
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]

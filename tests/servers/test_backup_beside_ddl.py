@@ -14,25 +14,25 @@ from platform_help import own_subnet
 from recovery_help import empty
 from waiting import eventually
 
-from steps.backup import primary_lock, watchdog, workers
-from steps.backup.operator_locks import protect_members
-from steps.backup.rate_limit import RateLimiter
-from steps.backup.snapshot import take_snapshot
-from steps.backup.step import back_up
-from steps.backup.watchdog import SnapshotLost
-from steps.dumps.encryption import Keyring
-from steps.dumps.layout import backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.errors import Temporary
-from steps.mysql.connection import Credentials, query, session
-from steps.mysql.gtid import GtidSet
-from steps.mysql.topology import majority_topology, read_views
-from steps.physical import monitor
-from steps.physical.protocol import Stage
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
-from steps.verify_backup import source as verify_source
+from steps.backups.dumping import primary_lock, watchdog, workers
+from steps.backups.dumping.snapshot import take_snapshot
+from steps.backups.dumping.watchdog import SnapshotLost
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.encryption import Keyring
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.backups.physical import monitor
+from steps.backups.physical.protocol import Stage
+from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.topology import majority_topology, read_views
+from steps.core.errors import Temporary
+from steps.core.rate_limit import RateLimiter
+from steps.runbooks.backup.operator.locks import protect_members
+from steps.runbooks.backup.step import back_up
+from steps.runbooks.verify_backup import source as verify_source
 
 PRIMARY, SOURCE, OTHER = THREE
 SHOP = (

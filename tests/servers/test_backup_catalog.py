@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 from backup_server import clear_bucket
 
-from steps.dumps.catalog import HEAD_BYTES, find_backup, finished_backups, read_catalog
-from steps.dumps.json_head import head_of
-from steps.dumps.manifest import File, Manifest
-from steps.errors import BadParameters, StepError
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.json_head import head_of
+from steps.backups.catalog.listing import HEAD_BYTES, find_backup, finished_backups, read_catalog
+from steps.backups.catalog.manifest import File, Manifest
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import BadParameters, StepError
 
 
 @pytest.fixture

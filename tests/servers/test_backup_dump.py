@@ -19,16 +19,16 @@ import zstandard
 from backup_server import unique_cluster
 from mysql_group import MEMBER, ROOT, Server
 
-from steps.backup.step import back_up
-from steps.dumps import ddl_writer, layout
-from steps.dumps.chunk_index import chunk_length
-from steps.dumps.layout import backup_prefix
-from steps.dumps.manifest import MANIFEST, Manifest
-from steps.dumps.reread import reread_chunk
-from steps.dumps.server_schema import Selection
-from steps.mysql.connection import query, quoted
-from steps.mysql.topology import majority_topology, read_views
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumps import ddl_writer, layout
+from steps.backups.dumps.chunk_index import chunk_length
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.reread import reread_chunk
+from steps.backups.dumps.server_schema import Selection
+from steps.clients.mysql.connection import query, quoted
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.topology import majority_topology, read_views
+from steps.runbooks.backup.step import back_up
 
 REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 SUMS = {"customer": 2820272405, "orders": 3656933838, "log_unique": 2899731556, "code": 3554093661, "vacant": 0}

@@ -22,23 +22,23 @@ from s3_faults import ALWAYS, Fault, Proxy, bucket_of, retries
 from s3_faults import Server as S3Server
 from soak import soak_but
 
-from steps.backup.decrypt import FolderTarget, PrefixTarget, decrypt_files
-from steps.backup.memory import plan_memory
-from steps.backup.step import back_up
-from steps.dumps.catalog import read_catalog
-from steps.dumps.encryption import Key, Keyring
-from steps.dumps.layout import backup_prefix
-from steps.dumps.manifest import MANIFEST, Manifest
-from steps.dumps.metadata import read_plan
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import FolderSource, S3Source, Source
-from steps.errors import BadParameters, Refused, StepError, Temporary
-from steps.mysql.connection import query, session
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
-from steps.s3 import retry
-from steps.s3.bucket import Bucket
-from steps.verify_backup.objects import check_objects
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumping.memory import plan_memory
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import FolderSource, S3Source, Source
+from steps.backups.encryption import Key, Keyring
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3 import retry
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.runbooks.backup.decrypt import FolderTarget, PrefixTarget, decrypt_files
+from steps.runbooks.backup.step import back_up
+from steps.runbooks.verify_backup.objects import check_objects
 
 TABLES = ("shop.large", "shop.small")
 

@@ -10,16 +10,16 @@ from backup_server import STANDALONE, alone, unique_cluster
 from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 
-from steps.backup import primary_lock, table_versions, watchdog
-from steps.backup.step import back_up
-from steps.dumps import server_schema
-from steps.dumps.layout import backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.mysql.connection import query, session
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
+from steps.backups.dumping import primary_lock, table_versions, watchdog
+from steps.backups.dumps import server_schema
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.runbooks.backup.step import back_up
 
 FEW = 20
 

@@ -11,14 +11,14 @@ from backup_server import STANDALONE, alone
 from backup_server import standalone_server as standalone_server  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
 
-from steps.backup.step import back_up
-from steps.dumps.layout import backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.mysql.connection import query, quoted, session
-from steps.restore.rows import Target
-from steps.restore.step import restore_from
-from steps.s3.bucket import Bucket
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, quoted, session
+from steps.clients.s3.bucket import Bucket
+from steps.runbooks.backup.step import back_up
 
 SCHEMAS = ("art `x`%s", "beta", "gamma")
 A = quoted(SCHEMAS[0])

@@ -20,16 +20,16 @@ from hypothesis import HealthCheck, Phase, given, settings
 from mysql_group import ROOT, Server
 from random_tables import INTEGERS, Table, numbered, quoted, table
 
-from steps.backup.step import back_up
-from steps.dumps.layout import backup_prefix, escape
-from steps.dumps.manifest import Manifest
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.errors import StepError
-from steps.mysql.connection import query, session
-from steps.restore.rows import Target
-from steps.restore.step import restore_from
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.manifest import Manifest
+from steps.backups.dumps.layout import backup_prefix, escape
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import StepError
+from steps.runbooks.backup.step import back_up
 
 EXAMPLES = int(os.environ.get("TIPHYS_EXAMPLES", "100"))
 BATCH = 50

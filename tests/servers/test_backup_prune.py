@@ -15,18 +15,18 @@ from killing import Killed
 from s3_faults import Proxy, Server, bucket_of
 from waiting import eventually
 
-from steps.backup.writer import BackupWriter
-from steps.dumps.catalog import find_backup, read_catalog
-from steps.dumps.encryption import Cipher, Key, Keyring
-from steps.dumps.leases import active_leases, read_lease
-from steps.dumps.manifest import File, Manifest
-from steps.errors import BadParameters, StepError, Temporary
-from steps.prune_backups import step as prune
-from steps.prune_backups.removal import PrunePlan, apply, finish_removals, remove
-from steps.prune_backups.retention import RetentionRules
-from steps.prune_backups.step import check_known, make_plan, read_rules
-from steps.s3.bucket import Bucket
-from steps.s3.inventory import list_uploads, server_time
+from steps.backups.catalog.leases import active_leases, read_lease
+from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dumping.writer import BackupWriter
+from steps.backups.encryption import Cipher, Key, Keyring
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.inventory import list_uploads, server_time
+from steps.core.errors import BadParameters, StepError, Temporary
+from steps.runbooks.prune_backups import step as prune
+from steps.runbooks.prune_backups.removal import PrunePlan, apply, finish_removals, remove
+from steps.runbooks.prune_backups.retention import RetentionRules
+from steps.runbooks.prune_backups.step import check_known, make_plan, read_rules
 
 NOW = datetime.now(UTC)
 

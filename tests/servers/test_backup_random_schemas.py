@@ -17,18 +17,18 @@ from mysql_group import MEMBER, ROOT, Server
 from random_schemas import RandomSchema
 from server_state import SYSTEM_SCHEMAS, SYSTEM_USERS, as_restored, differences, quote, read_state
 
-from steps.backup.step import back_up
-from steps.dumps.layout import backup_prefix
-from steps.dumps.metadata import read_plan
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.mysql import partial_revokes
-from steps.mysql.connection import NO_CLIENT_LIMITS, query, session
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
-from steps.verify_backup.accounts import compare_accounts
-from steps.verify_backup.definitions import compare_definitions
+from steps.backups.comparison.accounts import compare_accounts
+from steps.backups.comparison.definitions import compare_definitions
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, query, session
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.config import partial_revokes
+from steps.runbooks.backup.step import back_up
 
 SEED = int(os.environ.get("TIPHYS_SEED") or random.randrange(10**9))
 ROUNDS = int(os.environ.get("TIPHYS_ROUNDS", "5"))

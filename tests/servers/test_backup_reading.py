@@ -25,22 +25,22 @@ from backup_server import standalone_server as standalone_server  # Imported as 
 from mysql_group import ROOT, Server
 from waiting import eventually
 
-from steps.backup import dump, watchdog
-from steps.backup import snapshot as dump_snapshot
-from steps.backup.memory import FIXED_MIB
-from steps.backup.snapshot import take_snapshot
-from steps.backup.step import back_up
-from steps.dumps import layout
-from steps.dumps.catalog import finished_backups
-from steps.dumps.layout import backup_prefix
-from steps.dumps.manifest import MANIFEST, Manifest
-from steps.dumps.reread import reread_chunk
-from steps.dumps.scope import read_existing_objects
-from steps.dumps.server_schema import Selection
-from steps.errors import BadParameters, StepError, Temporary
-from steps.mysql.connection import query, session
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.listing import finished_backups
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumping import dump, watchdog
+from steps.backups.dumping import snapshot as dump_snapshot
+from steps.backups.dumping.memory import FIXED_MIB
+from steps.backups.dumping.snapshot import take_snapshot
+from steps.backups.dumps import layout
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.reread import reread_chunk
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.restores.scope import read_existing_objects
+from steps.core.errors import BadParameters, StepError, Temporary
+from steps.runbooks.backup.step import back_up
 
 
 @pytest.fixture
@@ -269,10 +269,10 @@ CHILD = """
 import json, re, sys
 from pathlib import Path
 sys.path.insert(0, {folder!r})
-from steps.backup.step import back_up
-from steps.dumps.server_schema import Selection
-from steps.s3.bucket import Bucket
-from steps.kube import client
+from steps.runbooks.backup.step import back_up
+from steps.backups.dumps.server_schema import Selection
+from steps.clients.s3.bucket import Bucket
+from steps.clients.kube import client
 import kubernetes.client, kubernetes.dynamic
 from backup_server import alone
 from mysql_group import ROOT
@@ -478,7 +478,7 @@ def test_concurrent_backups_with_the_same_name_never_share_a_folder(
 ) -> None:
     both = threading.Barrier(2)
     started = datetime.now(UTC)
-    monkeypatch.setattr("steps.backup.step.datetime", SimpleNamespace(now=lambda zone: started))
+    monkeypatch.setattr("steps.runbooks.backup.step.datetime", SimpleNamespace(now=lambda zone: started))
     results: dict[str, Any] = {}
 
     def back_up_in(namespace: str) -> None:

@@ -16,21 +16,21 @@ from engine_simulation import Play, World
 from roles_help import documents, may
 from s3_faults import Proxy, Server, bucket_of
 
-from steps.dumps.catalog import Backup, Catalog, Verification
-from steps.errors import BadParameters, Temporary
-from steps.kube.client import Kube
-from steps.kube.errors import Unreachable
-from steps.kube.workflows import INSTANCE_LABEL
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.s3.bucket import Bucket
-from steps.schedules import start_for_clusters as schedule
-from steps.schedules.start_for_clusters import (
+from steps.backups.catalog.listing import Backup, Catalog, Verification
+from steps.clients.kube.client import Kube
+from steps.clients.kube.errors import Unreachable
+from steps.clients.kube.workflows import INSTANCE_LABEL
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.errors import BadParameters, Temporary
+from steps.runbooks.start_for_clusters import step as schedule
+from steps.runbooks.start_for_clusters.step import age_problem, start_for_clusters
+from steps.runs.schedules.start import (
+    SCHEDULED_TIME,
     ScheduleProblem,
-    age_problem,
     annotated_parameters,
     new_workflow,
     scheduled_day,
-    start_for_clusters,
 )
 from tiphys import rendering
 from tiphys.rendering import not_honoured
@@ -87,7 +87,7 @@ def api_requests(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> list[tuple[str,
 
 
 def cron_run(due: str) -> dict[str, Any]:
-    metadata = {"name": "nightly-backup-1", "annotations": {schedule.SCHEDULED_TIME: due}}
+    metadata = {"name": "nightly-backup-1", "annotations": {SCHEDULED_TIME: due}}
     return {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata, "spec": {"entrypoint": "x"}}
 
 

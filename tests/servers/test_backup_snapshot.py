@@ -14,10 +14,10 @@ from backup_server import standalone_server as standalone_server  # Imported as 
 from mysql_group import ROOT, Server
 from waiting import FastClock, eventually
 
-from steps.backup import snapshot
-from steps.backup.snapshot import has_exact_log_status, take_snapshot
-from steps.errors import Temporary
-from steps.mysql.connection import query, session
+from steps.backups.dumping import snapshot
+from steps.backups.dumping.snapshot import has_exact_log_status, take_snapshot
+from steps.clients.mysql.connection import query, session
+from steps.core.errors import Temporary
 
 WRITERS = 3
 

@@ -13,10 +13,10 @@ import yaml
 from click.testing import CliRunner
 from s3_faults import Proxy, Server, bucket_of
 
-from steps.dumps.manifest import File, Manifest
-from steps.kube.client import Kube
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.manifest import File, Manifest
+from steps.clients.kube.client import Kube
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from tiphys.cli import cli
 from tiphys.runs.backups import number, seconds, size
 

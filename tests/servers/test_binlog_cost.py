@@ -16,24 +16,24 @@ from s3_faults import ALWAYS, Fault, bucket_of
 from s3_pieces import GeneratedArchive
 from waiting import eventually
 
-from steps.archive_binlogs import bundler
-from steps.archive_binlogs.bundler import Bundler, bundling
-from steps.binlogs.archive import Archive, archives_of, is_piece_key, piece_number
-from steps.binlogs.bundles import BUNDLED_BYTES, bundle_key, read_bundle
-from steps.binlogs.documents import DamagedArchive, encode
-from steps.binlogs.plan import RecoveryTarget, plan_recovery
-from steps.binlogs.prefetch import SMALL_BYTES, open_pieces
-from steps.dumps.catalog import find_backup, read_catalog
-from steps.dumps.encryption import Key, Keyring
-from steps.errors import StepError
-from steps.mysql.gtid import GtidSet
-from steps.prune_backups.binlogs import prune_binlogs
-from steps.prune_backups.removal import apply
-from steps.prune_backups.retention import RetentionRules
-from steps.prune_backups.step import make_plan
-from steps.s3 import inventory
-from steps.s3.inventory import delete_objects
-from steps.s3.parallel import WINDOW
+from steps.backups.binlogs.archive.bundles import BUNDLED_BYTES, bundle_key, read_bundle
+from steps.backups.binlogs.archive.documents import DamagedArchive, encode
+from steps.backups.binlogs.archive.layout import Archive, archives_of, is_piece_key, piece_number
+from steps.backups.binlogs.archive.prefetch import SMALL_BYTES, open_pieces
+from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.encryption import Key, Keyring
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3 import inventory
+from steps.clients.s3.inventory import delete_objects
+from steps.clients.s3.parallel import WINDOW
+from steps.core.errors import StepError
+from steps.runbooks.archive_binlogs import bundler
+from steps.runbooks.archive_binlogs.bundler import Bundler, bundling
+from steps.runbooks.prune_backups.binlogs import prune_binlogs
+from steps.runbooks.prune_backups.removal import apply
+from steps.runbooks.prune_backups.retention import RetentionRules
+from steps.runbooks.prune_backups.step import make_plan
 from tiphys.binlogs.reading import ArchiveReader
 from tiphys.binlogs.window import Window
 

@@ -7,8 +7,8 @@ from binlog_help import sql
 from mysql_group import ROOT
 from recovery_help import recover_into
 
-from steps.binlogs.piece_file import open_piece
-from steps.errors import Refused
+from steps.backups.binlogs.archive.piece_file import open_piece
+from steps.core.errors import Refused
 from tiphys.binlogs.summary import summarize
 from tiphys.local.mysql import packages
 

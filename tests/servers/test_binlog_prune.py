@@ -14,20 +14,20 @@ from binlog_help import Archived, sql
 from killing import Killed
 from mysql_group import ROOT, as_new
 
-from steps.binlogs.archive import Archive, archives_of
-from steps.binlogs.documents import History, Piece
-from steps.binlogs.plan import RecoveryTarget, plan_recovery
-from steps.dumps.catalog import read_catalog
-from steps.dumps.leases import read_lease
-from steps.dumps.manifest import Manifest
-from steps.kube import client
-from steps.mysql.gtid import GtidSet
-from steps.prune_backups.binlogs import prune_binlogs
-from steps.prune_backups.step import prune_backups
-from steps.restore.recovery import recover
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
-from steps.s3.inventory import delete_objects, list_uploads
+from steps.backups.binlogs.archive.documents import History, Piece
+from steps.backups.binlogs.archive.layout import Archive, archives_of
+from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.catalog.manifest import Manifest
+from steps.backups.loading.rows import Target
+from steps.backups.recovery.run import recover
+from steps.clients.kube import client
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.inventory import delete_objects, list_uploads
+from steps.runbooks.prune_backups.binlogs import prune_binlogs
+from steps.runbooks.prune_backups.step import prune_backups
 
 NOW = datetime.now(UTC).replace(microsecond=0)
 FIRST, LAST = 997, 1003

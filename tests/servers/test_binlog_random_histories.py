@@ -19,9 +19,9 @@ from random_histories import EXCLUDES, RandomHistory
 from recovery_help import empty, recover_into
 from server_state import GRANT_TABLES, differences, quote, read_state
 
-from steps.dumps.server_schema import Selection
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
+from steps.backups.dumps.server_schema import Selection
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
 
 
 def check_history(seed, source, copy, bucket):

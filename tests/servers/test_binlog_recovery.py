@@ -12,10 +12,10 @@ from binlog_help import Archived, purge, sql
 from mysql_group import as_new
 from recovery_help import recover_into
 
-from steps.binlogs import feed
-from steps.binlogs.documents import DamagedArchive
-from steps.errors import Refused, StepError
-from steps.mysql.gtid import GtidSet
+from steps.backups.binlogs.archive.documents import DamagedArchive
+from steps.backups.binlogs.replay import feed
+from steps.clients.mysql.gtid import GtidSet
+from steps.core.errors import Refused, StepError
 from tiphys.local.mysql import packages
 
 

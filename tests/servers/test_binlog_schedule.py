@@ -12,18 +12,18 @@ import pytest
 from binlog_help import Archived, purge
 from roles_help import may
 
-from steps.archive_binlogs.history import history_of
-from steps.binlogs.archive import Archive
-from steps.binlogs.documents import Piece
-from steps.dumps.catalog import FAIL, Verification, finished_backups
-from steps.errors import Temporary
-from steps.health.binlog_status import binlog_status
-from steps.kube.workflows import INSTANCE_LABEL
-from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.s3.bucket import Bucket
-from steps.schedule_binlogs.step import reconcile
-from steps.schedules.start_for_clusters import ScheduleProblem
+from steps.backups.binlogs.archive.documents import Piece
+from steps.backups.binlogs.archive.layout import Archive
+from steps.backups.catalog.listing import FAIL, Verification, finished_backups
+from steps.backups.status.binlogs import binlog_status
+from steps.clients.kube.workflows import INSTANCE_LABEL
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.errors import Temporary
+from steps.runbooks.archive_binlogs.history import history_of
+from steps.runbooks.schedule_binlogs.step import reconcile
+from steps.runs.schedules.start import ScheduleProblem
 from workflows import archive_binlogs, backup
 
 

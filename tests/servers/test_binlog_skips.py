@@ -6,11 +6,11 @@ from backup_server import test_address
 from binlog_help import Archived, sql
 from recovery_help import recover_into
 
-from steps.binlogs.impact import differences
-from steps.binlogs.impact.analysis import Copy, analyze
-from steps.binlogs.plan import RecoveryTarget, plan_recovery
-from steps.dumps.catalog import read_catalog
-from steps.errors import Refused
+from steps.backups.binlogs.impact import differences
+from steps.backups.binlogs.impact.analysis import Copy, analyze
+from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.catalog.listing import read_catalog
+from steps.core.errors import Refused
 
 PEOPLE = "CREATE TABLE app.people (id INT PRIMARY KEY, phone VARCHAR(40), mail VARCHAR(40) UNIQUE, city VARCHAR(40))"
 NOTES = (

@@ -15,10 +15,10 @@ from binlog_help import Archived, sql
 from click.testing import CliRunner
 from mysql_group import ROOT, as_new
 
-from steps.binlogs.archive import Archive
-from steps.binlogs.documents import Gap, Piece, iso
-from steps.mysql.connection import session
-from steps.mysql.gtid import GtidSet
+from steps.backups.binlogs.archive.documents import Gap, Piece, iso
+from steps.backups.binlogs.archive.layout import Archive
+from steps.clients.mysql.connection import session
+from steps.clients.mysql.gtid import GtidSet
 from tiphys.cli import cli
 from tiphys.local.mysql import packages
 

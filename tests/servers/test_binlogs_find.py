@@ -15,7 +15,7 @@ from test_binlogs_command import bucket as bucket  # Imported as a pytest fixtur
 from test_binlogs_command import listed, run, secret
 from test_binlogs_command import shop as shop  # Imported as a pytest fixture.
 
-from steps.binlogs.archive import Archive
+from steps.backups.binlogs.archive.layout import Archive
 
 UUID = "6ccd780c-baba-1026-9564-5b8c656024db"
 

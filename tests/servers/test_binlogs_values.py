@@ -19,7 +19,7 @@ from test_backup_property import LAX
 from test_binlogs_command import bucket as bucket  # Imported as a pytest fixture.
 from test_binlogs_command import shop as shop  # Imported as a pytest fixture.
 
-from steps.mysql.connection import query, session
+from steps.clients.mysql.connection import query, session
 from tiphys.binlogs.charsets import decode_text
 from tiphys.binlogs.filters import ChangeFilter
 from tiphys.binlogs.reading import ArchiveReader

@@ -12,7 +12,7 @@ import yaml
 from apiserver_help import ApiServer
 from helm_help import CHART, Helm, Object, Objects, by_name, helm, of_kind, parse
 
-from steps.kube.declaration import Declaration, parse_declaration
+from steps.cluster.policy.declaration import Declaration, parse_declaration
 from tiphys.install import artifacts, credentials, images, instance, kustomize, pack
 from tiphys.runs.api import Address, Cluster
 from tiphys.runs.secret_names import secret_name

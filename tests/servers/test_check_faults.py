@@ -25,14 +25,15 @@ from mysql_group import ROOT, Server, mysql_group
 from platform_help import own_subnet
 from waiting import eventually
 
-from steps.check_cluster.examine import inspect_cluster
-from steps.health import judge, read_facts, servers
-from steps.health.backup_status import read_backups
-from steps.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
-from steps.kube import cordon
-from steps.kube.client import Kube
-from steps.locks import cluster_lock, multi_primary
-from steps.mysql.connection import close, query
+from steps.backups.status.backups import read_backups
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import close, query
+from steps.cluster.health import read_facts, servers
+from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, health
+from steps.cluster.locks import cluster_lock, multi_primary
+from steps.runs.inspection import judge
+from steps.runs.inspection.examine import inspect_cluster
 
 NET = own_subnet(89)
 ADDRESSES = {f"demo-{number}": f"{NET}.{41 + number}" for number in range(3)}

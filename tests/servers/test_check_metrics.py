@@ -8,13 +8,13 @@ from xml.etree import ElementTree
 import pytest
 from fleet_help import add_cluster, add_namespace, declare
 
-from steps.check_cluster import step
-from steps.check_cluster.step import check_all_clusters
-from steps.errors import FoundCritical, StepError
-from steps.health.backup_limit import read_backup_limit
-from steps.kube.client import Kube
-from steps.kube.errors import error_for_status
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
+from steps.backups.status.max_age import read_backup_limit
+from steps.clients.kube.client import Kube
+from steps.clients.kube.errors import error_for_status
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.errors import FoundCritical, StepError
+from steps.runbooks.check_all_clusters.step import check_all_clusters
+from steps.runbooks.check_cluster import step
 
 
 @pytest.fixture

@@ -9,9 +9,9 @@ from click.testing import CliRunner
 from fleet_help import HOURLY, Stored, add_cluster, add_namespace, declare, finished_run
 from s3_faults import bucket_of
 
-from steps.binlogs.documents import Gap
-from steps.mysql.gtid import GtidSet
-from steps.s3.bucket import Bucket
+from steps.backups.binlogs.archive.documents import Gap
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import Bucket
 from tiphys.cli import cli
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import Forbidden

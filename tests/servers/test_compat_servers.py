@@ -10,7 +10,7 @@ from apiserver_help import config_map, pod
 from kubernetes import config
 from mysql_group import GROUP, ROOT
 
-from steps.mysql.connection import query
+from steps.clients.mysql.connection import query
 from tiphys.local.api.client import Kube as AsyncKube
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")

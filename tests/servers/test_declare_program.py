@@ -14,8 +14,8 @@ STEP = '''
 from dataclasses import dataclass
 from pathlib import Path
 import click
-from steps.declare import artifact, input_file, option, parameter, step, target_options
-from steps.errors import Temporary, VerdictFail
+from steps.core.declare import artifact, input_file, option, parameter, step, target_options
+from steps.core.errors import Temporary, VerdictFail
 
 @dataclass(frozen=True)
 class Greeted:

@@ -9,21 +9,22 @@ import pytest
 from drill_facts import topology
 from fleet_help import add_cluster, add_namespace, declare
 
-from steps.archive_binlogs.step import _ClusterWatch
-from steps.check_cluster.step import check_all_clusters
+from steps.clients.kube.client import Kube
+from steps.clients.kube.errors import error_for_status
+from steps.cluster.cluster_set import ClusterSet
+from steps.cluster.policy.declared import read_declarations, with_declared
+from steps.core.errors import FoundCritical, Refused
 from steps.drills import guards
-from steps.errors import FoundCritical, Refused
-from steps.faults.registry import get_fault
-from steps.game_day import steady_state
-from steps.game_day.preflight import game_day_preflight
-from steps.kube.client import Kube
-from steps.kube.declared import read_declarations, with_declared
-from steps.kube.errors import error_for_status
-from steps.mysql.cluster_set import ClusterSet
-from steps.prune_backups.step import prune_backups
-from steps.schedule_binlogs.step import reconcile
-from steps.schedules.start_for_clusters import ScheduleProblem, start_for_clusters
-from steps.workload.app_endpoint import find_app_endpoint
+from steps.drills.faults.registry import get_fault
+from steps.drills.workload.app_endpoint import find_app_endpoint
+from steps.runbooks.archive_binlogs.step import _ClusterWatch
+from steps.runbooks.check_all_clusters.step import check_all_clusters
+from steps.runbooks.game_day import steady_state
+from steps.runbooks.game_day.preflight import game_day_preflight
+from steps.runbooks.prune_backups.step import prune_backups
+from steps.runbooks.schedule_binlogs.step import reconcile
+from steps.runbooks.start_for_clusters.step import start_for_clusters
+from steps.runs.schedules.start import ScheduleProblem
 
 
 @pytest.fixture

@@ -13,13 +13,13 @@ import pytest
 from mysql_group import ROOT, SCHEMA, Server, mysql_group
 from platform_help import own_subnet
 
-from steps.errors import Refused, Temporary
-from steps.kube.client import ExecResult, Kube
-from steps.mysql.connection import Credentials, query
-from steps.mysql.old_volumes import OldVolumes, newest, refusal
-from steps.mysql.waiting import ClusterSnapshot
-from steps.scale_cluster import step as scale
-from steps.scale_cluster.plan import Action
+from steps.clients.kube.client import ExecResult, Kube
+from steps.clients.mysql.connection import Credentials, query
+from steps.cluster.operator.old_volumes import OldVolumes, newest, refusal
+from steps.cluster.waiting import ClusterSnapshot
+from steps.core.errors import Refused, Temporary
+from steps.runbooks.scale_cluster import step as scale
+from steps.runbooks.scale_cluster.plan import Action
 from tiphys.local.mysql import packages as mysql_packages
 
 HOST = own_subnet(85)

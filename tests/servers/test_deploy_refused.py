@@ -10,10 +10,10 @@ import pytest
 from apiserver_help import ApiServer
 from waiting import eventually
 
-from steps.deploy_cluster.step import deploy_cluster
-from steps.errors import BadParameters
-from steps.kube.client import Kube
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.clients.kube.client import Kube
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.core.errors import BadParameters
+from steps.runbooks.deploy_cluster.step import deploy_cluster
 
 REJECTION = "version 99.0.0 must be between 8.0.27 and 9.1.0"
 """The message with which Oracle's operator rejects an unsupported version."""

@@ -9,23 +9,23 @@ from mysql_group import GROUP, ROOT
 from test_mysql_switch_primary import make_cluster
 from waiting import eventually
 
-from steps.backup.step import backup
-from steps.binlogs import recent_commits
-from steps.binlogs.divergence import compare_members
-from steps.check_cluster.examine import examine
+from steps.clients.mysql.binlog import recent_commits
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import Bucket
+from steps.cluster import ledger as ledger_table
+from steps.cluster.divergence import compare_members
+from steps.cluster.topology import read_topology
+from steps.core.errors import BadParameters, Refused
+from steps.drills.faults.registry import FAULTS
 from steps.drills.guards import read_facts, refusals
-from steps.errors import BadParameters, Refused
-from steps.faults.registry import FAULTS
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
-from steps.mysql.topology import read_topology
-from steps.reap.step import reap
-from steps.s3.bucket import Bucket
-from steps.undo.step import drill_undo
-from steps.workload import ledger_table
-from steps.workload.attempts import Attempt, Outcome
-from steps.workload.verification import verify
-from steps.workload.write_clients import ClientHistory, ClientRecord
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.verification import verify
+from steps.drills.workload.write_clients import ClientHistory, ClientRecord
+from steps.runbooks.backup.step import backup
+from steps.runbooks.reap.step import reap
+from steps.runs.inspection.examine import examine
+from steps.runs.rollback.step import drill_undo
 
 pytestmark = pytest.mark.timeout(900)
 PODS = ["demo-0", "demo-1", "demo-2"]

@@ -18,21 +18,21 @@ from platform_help import own_subnet
 from router_help import router
 from waiting import eventually
 
+from steps.clients.kube.client import ExecResult, Kube, Object
+from steps.clients.kube.errors import Unreachable
+from steps.clients.mysql.connection import close, query
+from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
+from steps.cluster.topology import Topology, majority_topology, read_views
+from steps.core.errors import Refused
+from steps.core.termination import stop_on_sigterm
 from steps.drills import run
+from steps.drills.faults.fault import FaultContext
+from steps.drills.faults.registry import FAULTS
 from steps.drills.guards import SETTINGS, DrillFacts
 from steps.drills.measurement import Measurement
 from steps.drills.parameters import DrillParameters
-from steps.drills.result import evaluate
+from steps.drills.report.result import evaluate
 from steps.drills.run import Drill
-from steps.errors import Refused
-from steps.faults.fault import FaultContext
-from steps.faults.registry import FAULTS
-from steps.kube.client import ExecResult, Kube, Object
-from steps.kube.errors import Unreachable
-from steps.locks.journal import JOURNAL_CONFIGMAP
-from steps.mysql.connection import close, query
-from steps.mysql.topology import Topology, majority_topology, read_views
-from steps.termination import stop_on_sigterm
 
 # The driver does not close the socket of a lost connection, which causes a warning during garbage collection.
 pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")

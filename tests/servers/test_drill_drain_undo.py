@@ -18,17 +18,17 @@ from drill_story import measurement
 from soak import soak_but
 from waiting import eventually
 
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.locks import cluster_lock, journal
+from steps.core.errors import BadParameters, Refused, StepError
+from steps.drills.faults.drain.fault import DrainNode, uncordon_all
+from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
+from steps.drills.faults.evidence import Target
+from steps.drills.faults.fault import FaultContext
 from steps.drills.guards import refusals
-from steps.errors import BadParameters, Refused, StepError
-from steps.faults.evidence import Target
-from steps.faults.fault import FaultContext
-from steps.kube import cordon
-from steps.kube.client import Kube
-from steps.locks import cluster_lock, journal
-from steps.mysql.connection import Credentials
-from steps.node_drain_drill.fault import DrainNode, uncordon_all
-from steps.node_drain_drill.inventory import DrainOptions, inspect_node
-from steps.reap.step import reap
+from steps.runbooks.reap.step import reap
 
 OPTIONS = DrainOptions("run-1")
 
@@ -214,7 +214,7 @@ def test_volume_bound_to_the_node_is_reported_as_unmovable(kube: Kube) -> None:
 
 def test_interrupted_drain_stops_evicting_and_uncordons(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     """The interrupt arrives while a disruption budget blocks the eviction, well before the drain would time out."""
-    monkeypatch.setattr("steps.node_drain_drill.fault.reason_to_keep", lambda *shop_labels: "")
+    monkeypatch.setattr("steps.drills.faults.drain.fault.reason_to_keep", lambda *shop_labels: "")
     ready = [{"type": "Ready", "status": "True"}]
     kube.patch("pods", "demo-0", {"status": {"phase": "Running", "conditions": ready}}, subresource="status")
     options = replace(OPTIONS, eviction_seconds=300)
@@ -279,10 +279,10 @@ def test_reap_uncordons_the_nodes_of_deleted_workflows(kube: Kube) -> None:
 
 KILLED = """
 import os, signal, sys
-from steps.kube.client import Kube, connect
-from steps.kube.cordon import Cordon, cordon
-from steps.locks import cluster_lock
-from steps.undo import step as undo
+from steps.clients.kube.client import Kube, connect
+from steps.clients.kube.cordon import Cordon, cordon
+from steps.cluster.locks import cluster_lock
+from steps.runs.rollback import step as undo
 real, writes = Kube.patch, []
 def patch(self, *arguments, **named):
     writes.append(1)

@@ -10,13 +10,13 @@ import drill_story as story
 import pytest
 from waiting import eventually
 
+from steps.clients.kube.client import ExecResult, Kube, Object
+from steps.clients.mysql.connection import Credentials
+from steps.core.errors import StepError
+from steps.drills.faults.evidence import Evidence, ServerProcess
+from steps.drills.faults.fault import FaultContext
+from steps.drills.faults.freeze import _IDENTIFY, Freeze, _run
 from steps.drills.target import rollback_state
-from steps.errors import StepError
-from steps.faults.evidence import Evidence, ServerProcess
-from steps.faults.fault import FaultContext
-from steps.faults.freeze import _IDENTIFY, Freeze, _run
-from steps.kube.client import ExecResult, Kube, Object
-from steps.mysql.connection import Credentials
 
 FREEZE = Freeze()
 

@@ -9,13 +9,13 @@ import pytest
 from click.testing import CliRunner
 from drill_story import measurement, verified
 
+from steps.clients.kube import client
+from steps.clients.s3.bucket import Bucket
 from steps.drills import measurement as measurements
-from steps.drills.late_report import late_report
 from steps.drills.measurement import Measurement, save_outputs
-from steps.drills.report import drill_report
-from steps.kube import client
-from steps.s3.bucket import Bucket
-from steps.workload import verification
+from steps.drills.report.late_step import late_report
+from steps.drills.report.step import drill_report
+from steps.drills.workload import verification
 from workflows.failover_drill import build
 
 FOLDER = "runs/w/uid"

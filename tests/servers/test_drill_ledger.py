@@ -13,12 +13,19 @@ import pytest
 from mysql_group import MEMBER, ROOT, Server
 from waiting import eventually
 
-from steps.mysql.connection import close
-from steps.workload import ledger_table, write_clients
-from steps.workload.attempts import Attempt, Outcome
-from steps.workload.clock import Clock, Heartbeat
-from steps.workload.downtime import Downtime, downtime
-from steps.workload.write_clients import ANSWER_SECONDS, LAST_CALL_SECONDS, ClientRecord, Endpoint, WorkloadClients
+from steps.clients.mysql.connection import close
+from steps.cluster import ledger as ledger_table
+from steps.drills.workload import write_clients
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.clock import Clock, Heartbeat
+from steps.drills.workload.downtime import Downtime, downtime
+from steps.drills.workload.write_clients import (
+    ANSWER_SECONDS,
+    LAST_CALL_SECONDS,
+    ClientRecord,
+    Endpoint,
+    WorkloadClients,
+)
 
 
 @pytest.fixture(autouse=True)
@@ -251,7 +258,7 @@ def test_clear_all_drops_an_empty_table_and_tolerates_a_missing_one(
 
 HEARTBEAT_SCRIPT = """
 import sys, threading, time
-from steps.workload.clock import Clock, Heartbeat
+from steps.drills.workload.clock import Clock, Heartbeat
 clock = Clock()
 heartbeat = Heartbeat(clock)
 heartbeat.start()

@@ -13,17 +13,17 @@ import pytest
 from book_help import make_book
 from platform_help import own_subnet
 
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.errors import NotFound
+from steps.clients.mysql.connection import SERVER_PORT, Credentials
+from steps.cluster.locks import cluster_lock
+from steps.core.errors import Refused, StepError
+from steps.drills.faults import partition
+from steps.drills.faults.evidence import Evidence, Target
+from steps.drills.faults.fault import FaultContext
+from steps.drills.faults.partition import DRILL_LABEL, NOT_ENFORCED, POD_LABEL, Partition, policy_name
 from steps.drills.target import require_preconditions, rollback_state
-from steps.errors import Refused, StepError
-from steps.faults import partition
-from steps.faults.evidence import Evidence, Target
-from steps.faults.fault import FaultContext
-from steps.faults.partition import DRILL_LABEL, NOT_ENFORCED, POD_LABEL, Partition, policy_name
-from steps.kube.client import Kube, Object
-from steps.kube.errors import NotFound
-from steps.locks import cluster_lock
-from steps.mysql.connection import SERVER_PORT, Credentials
-from steps.reap.step import reap
+from steps.runbooks.reap.step import reap
 from tiphys.local.kubelet import policies, tcp_md5
 
 NAMESPACE = "tiphys"

@@ -9,12 +9,12 @@ import pytest
 from apiserver_help import ApiServer
 from book_help import make_book
 
-from steps.errors import BadParameters, StepError
-from steps.kube import cordon
-from steps.kube.client import Kube
-from steps.locks import cluster_lock, journal
-from steps.reap.step import reap
-from steps.undo import step as undo
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Kube
+from steps.cluster.locks import cluster_lock, journal
+from steps.core.errors import BadParameters, StepError
+from steps.runbooks.reap.step import reap
+from steps.runs.rollback import step as undo
 
 
 @pytest.fixture

@@ -11,15 +11,15 @@ import pytest
 from apiserver_help import ApiServer
 from book_help import make_book
 
-from steps.errors import Temporary
-from steps.faults.fault import Fault, FaultContext
-from steps.faults.registry import FAULTS
-from steps.kube import cordon
-from steps.kube.client import Kube
-from steps.locks import cluster_lock, journal
-from steps.polling import Clock, use_clock
-from steps.reap.step import reap
-from steps.undo import step as undo
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Kube
+from steps.cluster.locks import cluster_lock, journal
+from steps.core.errors import Temporary
+from steps.core.polling import Clock, use_clock
+from steps.drills.faults.fault import Fault, FaultContext
+from steps.drills.faults.registry import FAULTS
+from steps.runbooks.reap.step import reap
+from steps.runs.rollback import step as undo
 
 FAULT = "of-this-test"
 
@@ -149,7 +149,7 @@ def test_drill_undone_while_reap_waits_is_not_undone_again(kube: Kube, monkeypat
         cluster_lock.release(kube, "a", "drill-of-a")
         cluster_lock.acquire(kube, "a", cluster_lock.ClusterLock("the-next", FAULT, cluster_lock.now()))
 
-    monkeypatch.setattr("steps.reap.step.wait_for_pods", wait)
+    monkeypatch.setattr("steps.runbooks.reap.step.wait_for_pods", wait)
     run()
     assert undone == [] and noted(kube) == ["the-next", "the-next"]
 

@@ -9,15 +9,15 @@ from typing import Any, cast
 import drill_story as story
 import pytest
 
+from steps.clients.kube.client import ExecResult, Kube, Object
+from steps.clients.mysql.connection import Credentials
+from steps.core.errors import StepError
+from steps.drills.faults.evidence import Evidence, Target
+from steps.drills.faults.fault import FaultContext
+from steps.drills.faults.router_kill import RouterKill
+from steps.drills.faults.samples import PodSample
 from steps.drills.measurement import from_json, to_json
-from steps.drills.timeline import timeline
-from steps.errors import StepError
-from steps.faults.evidence import Evidence, Target
-from steps.faults.fault import FaultContext
-from steps.faults.router_kill import RouterKill
-from steps.faults.samples import PodSample
-from steps.kube.client import ExecResult, Kube, Object
-from steps.mysql.connection import Credentials
+from steps.drills.report.timeline import timeline
 
 FAULT = RouterKill()
 ROUTER = PodSample(0.0, "demo-router-b", "uid-r", True, 0, "r1", False, "10.0.0.9", "node-1")

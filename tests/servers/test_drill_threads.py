@@ -10,14 +10,14 @@ from typing import Any, cast
 import pytest
 from waiting import eventually
 
+from steps.clients.kube.client import Kube, Object
+from steps.clients.mysql.connection import Credentials
+from steps.core.errors import Temporary
 from steps.drills import abort_limits, sampler
 from steps.drills.abort_limits import KillSwitch
+from steps.drills.faults.samples import MemberSample
 from steps.drills.sampler import GroupSampler, MemberSampler, PodSampler
-from steps.errors import Temporary
-from steps.faults.samples import MemberSample
-from steps.kube.client import Kube, Object
-from steps.mysql.connection import Credentials
-from steps.workload.clock import Clock
+from steps.drills.workload.clock import Clock
 
 ROOT = Credentials("root", "x")
 

@@ -8,12 +8,12 @@ from typing import Any, cast
 import pytest
 from mysql_group import MEMBER, ROOT, Server
 
-from steps.kube.client import Kube, Object
-from steps.mysql.connection import close, query
-from steps.workload import ledger_table
-from steps.workload.attempts import Attempt, Outcome
-from steps.workload.verification import verify
-from steps.workload.write_clients import ClientHistory, ClientRecord
+from steps.clients.kube.client import Kube, Object
+from steps.clients.mysql.connection import close, query
+from steps.cluster import ledger as ledger_table
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.verification import verify
+from steps.drills.workload.write_clients import ClientHistory, ClientRecord
 
 
 class Record(ClientHistory):

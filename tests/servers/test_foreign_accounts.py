@@ -9,24 +9,24 @@ from backup_server import alone
 from binlog_help import sql
 from mysql_group import REPLICATION, ROOT
 
-from steps.backup import operator_backup
-from steps.dumps import server_schema
-from steps.dumps.catalog import read_catalog
-from steps.dumps.layout import backup_prefix
-from steps.dumps.metadata import read_plan
-from steps.dumps.mysqlbackup import new_mysqlbackup
-from steps.dumps.source import S3Source
-from steps.health.accounts import check_accounts
-from steps.mysql.connection import Credentials, query, session
-from steps.mysql.operator_accounts import create_admin_statements, names_in_secrets, revoke_foreign_access
-from steps.restore.load import restore_from
-from steps.restore.physical import recipient
-from steps.restore.rows import Target
-from steps.s3.settings import Settings
-from steps.verify_backup.accounts import compare_accounts
-from steps.verify_backup.compare import CompareOptions
-from steps.verify_backup.content import compare_names
-from steps.verify_backup.replay import check_archive
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.comparison.accounts import compare_accounts
+from steps.backups.dumps import server_schema
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.mysqlbackup import new_mysqlbackup
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.backups.physical.seeding import recipient
+from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.s3.settings import Settings
+from steps.cluster.health.accounts import check_accounts
+from steps.cluster.operator.accounts import create_admin_statements, names_in_secrets, revoke_foreign_access
+from steps.runbooks.backup.operator import backup as operator_backup
+from steps.runbooks.verify_backup.compare import CompareOptions
+from steps.runbooks.verify_backup.content import compare_names
+from steps.runbooks.verify_backup.replay import check_archive
 
 SOURCE = ("mysqladmin-SjnfUeNLKR", "mysqlrouter-jYgOdCxzqn")
 OWN = ("mysqladmin-0wnAdmin00", "mysqlrouter-0wnRouter0")
@@ -118,7 +118,7 @@ def test_new_backup_of_an_exposed_copy_does_not_pass_the_accounts_on(shop, copy)
 def test_check_reports_accounts_that_an_earlier_release_restored(shop, copy, secrets, monkeypatch):
     topology = alone(copy.address)
     assert not check_accounts(secrets, topology, ROOT, 30)
-    monkeypatch.setattr("steps.restore.objects.is_internal", lambda user, _: False)
+    monkeypatch.setattr("steps.backups.loading.objects.is_internal", lambda user, _: False)
     restore(shop, back_up_as_earlier_release(shop, monkeypatch), copy)
     assert accepted(copy, *SOURCE) == list(SOURCE)
     (finding,) = check_accounts(secrets, topology, ROOT, 30)

@@ -12,17 +12,18 @@ from typing import Any
 import pytest
 from game_day_story import report
 
-from steps.errors import Refused, Temporary
-from steps.game_day import drill_runs, history, plan, run, state, stop_drills
-from steps.game_day.report import make
-from steps.game_day.result import GameDayOptions
-from steps.game_day.run import GameDay, Rules
-from steps.game_day.steady_state import ClusterStatus
-from steps.game_day.stop import finalize
-from steps.kube.client import Kube
-from steps.kube.errors import NotFound
-from steps.kube.workflows import INSTANCE_LABEL, is_over
-from steps.s3.bucket import Bucket
+from steps.clients.kube.client import Kube
+from steps.clients.kube.errors import NotFound
+from steps.clients.kube.workflows import INSTANCE_LABEL, is_over
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import Refused, Temporary
+from steps.drills import stop_drills
+from steps.runbooks.game_day import drill_runs, history, plan, run, state
+from steps.runbooks.game_day.report import make
+from steps.runbooks.game_day.result import GameDayOptions
+from steps.runbooks.game_day.run import GameDay, Rules
+from steps.runbooks.game_day.steady_state import ClusterStatus
+from steps.runbooks.game_day.stop import finalize
 
 Object = dict[str, Any]
 

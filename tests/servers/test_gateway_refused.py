@@ -15,7 +15,7 @@ from waiting import eventually, eventually_async
 from eventsources.runbooks import event_source
 from eventsources.triggerable import Runbook
 from sensors.runbooks import sensor
-from steps.reap.dead_letters import LABEL, read
+from steps.runbooks.reap.dead_letters import LABEL, read
 from tiphys.local.api.client import Kube
 from tiphys.local.events.store import Store
 from tiphys.local.events.worker import Worker

@@ -12,13 +12,13 @@ from book_help import make_book
 from mysql_group import ROOT, Server
 from test_mysql_switch_primary import make_pod
 
-from steps.errors import Refused, StepError
-from steps.kube.client import Kube
-from steps.locks import cluster_lock
-from steps.mysql.cluster_config import EXTRA_KEY
-from steps.scale_cluster.step import scale_cluster
-from steps.set_config.step import set_config
-from steps.upgrade_cluster.step import check_upgrade, upgrade_cluster
+from steps.clients.kube.client import Kube
+from steps.cluster.config.stored import EXTRA_KEY
+from steps.cluster.locks import cluster_lock
+from steps.core.errors import Refused, StepError
+from steps.runbooks.scale_cluster.step import scale_cluster
+from steps.runbooks.set_config.step import set_config
+from steps.runbooks.upgrade_cluster.step import check_upgrade, upgrade_cluster
 
 MYCNF = "[mysqld]\nlong_query_time = 10\n"
 SPEC = {"secretName": "demo-secret", "instances": 1, "router": {"instances": 0}, "mycnf": MYCNF, "version": "9.7.3"}

@@ -8,9 +8,9 @@ import pytest
 from test_mysql_upgrade import Platform, assert_settled, pod_uids, upgrade
 from test_mysql_upgrade import platform as platform  # Imported as a pytest fixture.
 
-from steps.errors import StepError
-from steps.upgrade_cluster.rollback import set_version
-from steps.upgrade_cluster.summary import RunSummary
+from steps.core.errors import StepError
+from steps.runbooks.upgrade_cluster.rollback import set_version
+from steps.runbooks.upgrade_cluster.summary import RunSummary
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
 

@@ -11,17 +11,17 @@ from apiserver_help import pod
 from drill_facts import facts
 from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.cluster.locks.hold import hold_lock
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.errors import Refused, StepError, Temporary
+from steps.drills.faults.fault import FaultContext
+from steps.drills.faults.registry import FAULTS
 from steps.drills.parameters import DrillParameters
 from steps.drills.run import Drill
-from steps.errors import Refused, StepError, Temporary
-from steps.faults.fault import FaultContext
-from steps.faults.registry import FAULTS
-from steps.kube.client import Kube
-from steps.locks import cluster_lock, journal
-from steps.locks.cluster_lock import ClusterLock
-from steps.locks.hold import hold_lock
-from steps.mysql.connection import Credentials
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
 
 
 @pytest.fixture(autouse=True)

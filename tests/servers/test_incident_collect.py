@@ -19,11 +19,11 @@ from platform_help import own_subnet
 from rbac_proxy import acting_as
 from roles_help import documents
 
-from steps.incident_report import collect
-from steps.incident_report.collect import Collector
-from steps.incident_report.step import incident_report
-from steps.kube.client import Kube, connect
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.clients.kube.client import Kube, connect
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.runbooks.incident_report import collect
+from steps.runbooks.incident_report.collect import Collector
+from steps.runbooks.incident_report.step import incident_report
 
 KIT = [item for item in documents("roles.yaml") if not item["kind"].startswith("Cluster")]
 GRANT = Path(__file__).parents[2] / "manifests/examples/operator-log.yaml"

@@ -16,8 +16,8 @@ from test_install_local import kube as kube
 from test_install_local import settings as settings
 from test_install_local import small_pack as small_pack
 
-from steps.kube.workflows import INSTANCE_LABEL
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
+from steps.clients.kube.workflows import INSTANCE_LABEL
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from tiphys.install import argo_config, check_argo, check_controllers, instance, pack, upstream
 from tiphys.runs.errors import Forbidden
 

@@ -10,7 +10,7 @@ from importlib.metadata import version
 import pytest
 from install_help import ARGO, MERGE, connect, named, tiphys, versions
 
-from steps import polling
+from steps.core import polling
 from tiphys.install import check_step_image, next_steps, ready
 from tiphys.install.findings import Finding
 from tiphys.install.kube import Kube

@@ -14,15 +14,15 @@ from s3_faults import bucket_of
 from s3_pieces import GeneratedArchive
 from shared_bucket_help import NOW, PREFIX, name_of, prefixed, put_backup
 
-from steps.binlogs.plan import RecoveryTarget
-from steps.dumps.catalog import find_backup, read_catalog
-from steps.dumps.origin import origin_fields
-from steps.errors import BadParameters, Refused
-from steps.kube import client, installation
-from steps.prune_backups.record import PruneRecord, record_key
-from steps.prune_backups.step import ANNOTATION, prune_backups
-from steps.restore.recovery_target import find_plan
-from steps.s3.bucket import Bucket
+from steps.backups.binlogs.replay.plan import RecoveryTarget
+from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.catalog.origin import origin_fields
+from steps.backups.recovery.target import find_plan
+from steps.clients.kube import client, installation
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import BadParameters, Refused
+from steps.runbooks.prune_backups.record import PruneRecord, record_key
+from steps.runbooks.prune_backups.step import ANNOTATION, prune_backups
 from tiphys.runs.backups import decisions
 
 NUMBERS = itertools.count()

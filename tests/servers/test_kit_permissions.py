@@ -16,25 +16,25 @@ from drill_facts import topology
 from rbac_proxy import acting_as
 from roles_help import documents
 
-from steps.errors import Refused
-from steps.health.finding import UNKNOWN, health
-from steps.health.placement import judge_cordons
-from steps.health.read_kube import read_placement
-from steps.kube import cordon
-from steps.kube.client import connect
-from steps.locks import cluster_lock, journal
-from steps.locks.cluster_lock import ClusterLock
-from steps.mysql.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster
-from steps.node_drain_drill.fault import NAME, DrainNode
-from steps.node_drain_drill.inventory import DrainOptions, inspect_node
-from steps.node_drain_drill.permissions import CordonNotRemoved
-from steps.reap.step import reap
-from steps.schedule_binlogs.idle import IDLE_LABEL, SCHEDULE
-from steps.schedule_binlogs.step import reconcile
-from steps.schedules.start_for_clusters import ScheduleProblem
-from steps.switch_primary.step import node_problem
-from steps.undo import step as undo
-from steps.upgrade_cluster.operator_version import read_operator
+from steps.clients.kube import cordon
+from steps.clients.kube.client import connect
+from steps.cluster.health.finding import UNKNOWN, health
+from steps.cluster.health.placement import judge_cordons
+from steps.cluster.health.read_kube import read_placement
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.cluster.operator.version import read_operator
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL, ClusterRequest, new_cluster
+from steps.core.errors import Refused
+from steps.drills.faults.drain.fault import NAME, DrainNode
+from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
+from steps.drills.faults.drain.permissions import CordonNotRemoved
+from steps.runbooks.reap.step import reap
+from steps.runbooks.schedule_binlogs.step import reconcile
+from steps.runbooks.switch_primary.step import node_problem
+from steps.runs.rollback import step as undo
+from steps.runs.schedules.idle import IDLE_LABEL, SCHEDULE
+from steps.runs.schedules.start import ScheduleProblem
 from tiphys.install import parts
 from workflows import archive_binlogs, schedule_binlogs
 

@@ -10,11 +10,19 @@ from typing import Any
 import pytest
 from apiserver_help import ApiServer
 
-from steps.errors import BadParameters, Temporary
-from steps.kube import client
-from steps.kube.client import Kube
-from steps.kube.errors import Conflict, Forbidden, Invalid, NotFound, TooManyRequests, Unreachable, error_for_status
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.clients.kube import client
+from steps.clients.kube.client import Kube
+from steps.clients.kube.errors import (
+    Conflict,
+    Forbidden,
+    Invalid,
+    NotFound,
+    TooManyRequests,
+    Unreachable,
+    error_for_status,
+)
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.core.errors import BadParameters, Temporary
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from killing import Killed
 
-from steps.errors import Refused
-from steps.kube.client import Kube
-from steps.kube.cordon import ANNOTATION, Cordon, cordon, cordons_of_namespace, is_cordoned, read, release
+from steps.clients.kube.client import Kube
+from steps.clients.kube.cordon import ANNOTATION, Cordon, cordon, cordons_of_namespace, is_cordoned, read, release
+from steps.core.errors import Refused
 
 NODE = "worker"
 MINE = Cordon("drill-1", "tiphys", "2026-11-21T12:00:00+00:00")

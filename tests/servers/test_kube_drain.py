@@ -10,18 +10,10 @@ import pytest
 from pods_help import Cluster, cluster, pod
 from waiting import FastClock, eventually
 
-from steps.kube import client
-from steps.kube.client import Kube
-from steps.kube.drain import (
-    Action,
-    Eviction,
-    Policy,
-    decide,
-    describe_remaining,
-    drain,
-    pods_on,
-)
-from steps.kube.errors import NotFound
+from steps.clients.kube import client
+from steps.clients.kube.client import Kube
+from steps.clients.kube.errors import NotFound
+from steps.drills.faults.drain.eviction import Action, Eviction, Policy, decide, describe_remaining, drain, pods_on
 from tiphys.local.platform.access import write_kubeconfig
 
 POLICY = Policy("drill-1", "tiphys", "demo")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from steps.kube.client import Kube
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.mysql.old_volumes import describe_old_data, leftover_claims, unused_claims
+from steps.clients.kube.client import Kube
+from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims, unused_claims
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 
 USUAL = ClusterRequest(3, 2)
 

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from mysql_group import ROOT, Server
 
-from steps.binlogs.recovery_state import RecoveryState
-from steps.binlogs.replay import CHANNEL
-from steps.dumps import restore_state
-from steps.dumps.restore_state import LOCK
-from steps.health.binlogs import judge_recovery
-from steps.health.facts import OpenRestore
-from steps.health.read_facts import open_restores
-from steps.health.read_servers import read_server
-from steps.mysql.connection import SERVER_PORT, query, session
-from steps.restore import recovery
+from steps.backups.loading import state as restore_state
+from steps.backups.recovery import run as recovery
+from steps.backups.status.binlog_checks import judge_recovery
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.health.facts import OpenRestore
+from steps.cluster.health.read_facts import open_restores
+from steps.cluster.health.read_servers import read_server
+from steps.cluster.restores.recovery import CHANNEL, RecoveryState
+from steps.cluster.restores.state import LOCK
 
 
 def test_unfinished_restore_is_found_with_its_running_state(server: Server) -> None:

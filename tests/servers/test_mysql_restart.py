@@ -14,17 +14,17 @@ from book_help import make_book
 from mysql_group import FORGET, REGISTER, ROOT, Server
 from waiting import eventually
 
-from steps.errors import Refused, StepError, VerdictAborted
-from steps.kube.client import Kube
-from steps.locks import cluster_lock
-from steps.mysql import rejoin
-from steps.mysql import restart as core
-from steps.mysql.connection import close, connect, query
-from steps.mysql.restart import MemberNotRejoined, RestartEvent, identities, restart
-from steps.mysql.restart_plan import Method, RestartOptions, server_instance
-from steps.mysql.topology import read_topology
-from steps.mysql.waiting import read_cluster
-from steps.rolling_restart.step import NAME, RollingRestartOutputs, rolling_restart
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import close, connect, query
+from steps.cluster.changes import rejoin
+from steps.cluster.changes import restart as core
+from steps.cluster.changes.restart import MemberNotRejoined, RestartEvent, identities, restart
+from steps.cluster.changes.restart_plan import Method, RestartOptions, server_instance
+from steps.cluster.locks import cluster_lock
+from steps.cluster.topology import read_topology
+from steps.cluster.waiting import read_cluster
+from steps.core.errors import Refused, StepError, VerdictAborted
+from steps.runbooks.rolling_restart.step import NAME, RollingRestartOutputs, rolling_restart
 
 READY = [{"type": "Ready", "status": "True"}]
 RUN = "rolling-1"

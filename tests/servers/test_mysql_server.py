@@ -9,20 +9,19 @@ import mysql.connector
 import pytest
 from mysql_group import MEMBER, ROOT, Server
 
-from steps.deploy_cluster.write_check import prove_write
-from steps.errors import Refused, StepError, Temporary
-from steps.health import read_facts
-from steps.health.facts import Facts
-from steps.health.finding import health
-from steps.health.judge import judge_facts
-from steps.health.read_facts import KEYLESS_SQL, read_route
-from steps.load_sample_data.data import BLOCK_ROWS, TABLES, plan_blocks
-from steps.load_sample_data.load import DataSet, create_schema, inspect_schema, load
-from steps.load_sample_data.step import LoadSampleDataOutputs, fill
-from steps.log import Progress
-from steps.mysql.connection import Credentials, query, session
-from steps.mysql.topology import QUEUES_SQL, Topology, majority_topology, read_views
-from steps.mysql.topology import executed_gtids as executed_gtids
+from steps.clients.mysql.connection import Credentials, query, session
+from steps.cluster.health import read_facts
+from steps.cluster.health.facts import Facts
+from steps.cluster.health.finding import health
+from steps.cluster.health.read_facts import KEYLESS_SQL, read_route
+from steps.cluster.topology import QUEUES_SQL, Topology, executed_gtids, majority_topology, read_views
+from steps.core.errors import Refused, StepError, Temporary
+from steps.core.log import Progress
+from steps.runbooks.deploy_cluster.write_check import prove_write
+from steps.runbooks.load_sample_data.data import BLOCK_ROWS, TABLES, plan_blocks
+from steps.runbooks.load_sample_data.load import DataSet, create_schema, inspect_schema, load
+from steps.runbooks.load_sample_data.step import LoadSampleDataOutputs, fill
+from steps.runs.inspection.judge import judge_facts
 
 ADDRESS = MEMBER
 UNUSED_ADDRESS = "127.87.254.254"

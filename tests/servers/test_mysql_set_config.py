@@ -14,18 +14,18 @@ from mysql_group import ROOT, SETTINGS, Server
 from test_mysql_restart import Kubelet, leave, primary, started
 from waiting import eventually
 
-from steps.errors import BadParameters, Refused, StepError
-from steps.kube.client import Kube
-from steps.locks import cluster_lock
-from steps.locks.waiting_rollback import after_rebuild
-from steps.mysql import down_members
-from steps.mysql.cluster_config import EXTRA_KEY, StoredConfig, read
-from steps.mysql.connection import close, query
-from steps.mysql.topology import read_topology
-from steps.set_config import step
-from steps.set_config.apply import SettingRejected
-from steps.set_config.step import SetConfigOutputs, set_config
-from steps.undo import step as undo
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import close, query
+from steps.cluster.changes import down_members
+from steps.cluster.config.stored import EXTRA_KEY, StoredConfig, read
+from steps.cluster.locks import cluster_lock
+from steps.cluster.locks.waiting_rollback import after_rebuild
+from steps.cluster.topology import read_topology
+from steps.core.errors import BadParameters, Refused, StepError
+from steps.runbooks.set_config import step
+from steps.runbooks.set_config.apply import SettingRejected
+from steps.runbooks.set_config.step import SetConfigOutputs, set_config
+from steps.runs.rollback import step as undo
 
 RUN = "set-config-1"
 MYCNF = "# the shop's\n[mysqld]\nlong_query_time = 10\n"

@@ -19,28 +19,28 @@ from test_mysql_switch_primary import run
 from test_mysql_switch_primary import servers as servers  # Imported as a pytest fixture.
 from waiting import eventually
 
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import close, query
+from steps.cluster import waiting
+from steps.cluster.group_mode import plan as topology_plan
+from steps.cluster.group_mode.plan import Server as Said
+from steps.cluster.group_mode.plan import numbering
+from steps.cluster.locks import cluster_lock, multi_primary
+from steps.cluster.operator.pending_work import CREATION_ANNOTATION
+from steps.cluster.topology import read_topology
+from steps.cluster.waiting import ClusterSnapshot, read_settled_cluster
+from steps.core.errors import BadParameters, Refused
 from steps.drills.guards import DrillFacts
-from steps.errors import BadParameters, Refused
-from steps.kube.client import Kube
-from steps.load_sample_data import load as sample_data
-from steps.load_sample_data.data import DDL, MIN_ROWS
-from steps.load_sample_data.load import DataSet
-from steps.load_sample_data.step import fill
-from steps.locks import cluster_lock, multi_primary
-from steps.mysql import waiting
-from steps.mysql.connection import close, query
-from steps.mysql.operator_work import CREATION_ANNOTATION
-from steps.mysql.topology import read_topology
-from steps.mysql.waiting import ClusterSnapshot, read_settled_cluster
-from steps.reap.step import reap
-from steps.scale_cluster.step import scale_cluster
-from steps.set_topology import plan as topology_plan
-from steps.set_topology import step as set_topology_step
-from steps.set_topology.plan import Server as Said
-from steps.set_topology.plan import numbering
-from steps.set_topology.step import SetTopologyOutputs, parse_lifetime, set_topology
-from steps.set_topology.undo import topology_undo
-from steps.switch_primary.step import switch_primary
+from steps.runbooks.load_sample_data import load as sample_data
+from steps.runbooks.load_sample_data.data import DDL, MIN_ROWS
+from steps.runbooks.load_sample_data.load import DataSet
+from steps.runbooks.load_sample_data.step import fill
+from steps.runbooks.reap.step import reap
+from steps.runbooks.scale_cluster.step import scale_cluster
+from steps.runbooks.set_topology import step as set_topology_step
+from steps.runbooks.set_topology.step import SetTopologyOutputs, parse_lifetime, set_topology
+from steps.runbooks.set_topology.undo import topology_undo
+from steps.runbooks.switch_primary.step import switch_primary
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.operator import group
 

@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 from mysql_group import ROOT, THREE, Server
 
-from steps.mysql.cluster_config import StoredConfig
-from steps.mysql.connection import close, connect, query
-from steps.set_config import step as set_config
-from steps.set_config import validate
-from steps.set_config.apply import (
+from steps.clients.mysql.connection import close, connect, query
+from steps.cluster.config.stored import StoredConfig
+from steps.runbooks.set_config import step as set_config
+from steps.runbooks.set_config import validate
+from steps.runbooks.set_config.apply import (
     SavedVariable,
     SettingRejected,
     differences,
@@ -24,10 +24,10 @@ from steps.set_config.apply import (
     restore_variables,
     set_everywhere,
 )
-from steps.set_config.plan import MemberSettings, Plan
-from steps.set_config.settings import Setting, forbidden, parse
-from steps.set_config.undo import SavedConfig
-from steps.set_config.validate import Answer, check, sources_of
+from steps.runbooks.set_config.plan import MemberSettings, Plan
+from steps.runbooks.set_config.settings import Setting, forbidden, parse
+from steps.runbooks.set_config.undo import SavedConfig
+from steps.runbooks.set_config.validate import Answer, check, sources_of
 from tiphys.local.mysql import packages as mysql_packages
 
 TEXTS = ("Enumeration", "Set", "String")

@@ -8,17 +8,17 @@ import mysql.connector
 import pytest
 from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 
-from steps.errors import Temporary
-from steps.kube.client import Kube
-from steps.mysql import connection
-from steps.mysql.cluster_config import StoredConfig
-from steps.mysql.connection import Credentials
-from steps.set_config import step as set_config
-from steps.set_config import undo as settings_undo
-from steps.set_config.apply import SavedVariable
-from steps.set_config.plan import MemberSettings, Plan
-from steps.set_config.settings import parse
-from steps.set_config.survey import too_big
+from steps.clients.kube.client import Kube
+from steps.clients.mysql import connection
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.config.stored import StoredConfig
+from steps.core.errors import Temporary
+from steps.runbooks.set_config import step as set_config
+from steps.runbooks.set_config import undo as settings_undo
+from steps.runbooks.set_config.apply import SavedVariable
+from steps.runbooks.set_config.plan import MemberSettings, Plan
+from steps.runbooks.set_config.settings import parse
+from steps.runbooks.set_config.survey import too_big
 
 ROOT = Credentials("root", "only-for-tests")
 FILES = StoredConfig(None, "")

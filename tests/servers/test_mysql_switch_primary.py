@@ -17,18 +17,18 @@ from mysql_group import ROOT, THREE, Server
 from platform_help import own_subnet
 from router_help import router
 
-from steps.errors import BadParameters, Refused, StepError, Temporary
-from steps.kube.client import CLUSTER_LABEL, Kube
-from steps.locks import cluster_lock, journal
-from steps.mysql.connection import close, query
-from steps.mysql.topology import read_topology
-from steps.rolling_restart.step import rolling_restart
-from steps.scale_cluster.step import scale_cluster
-from steps.set_topology.step import set_topology
-from steps.switch_primary import traces
-from steps.switch_primary.step import NAME, SwitchPrimaryOutputs, node_problem, switch_primary
-from steps.workload import ledger_table
-from steps.workload import measure as observing
+from steps.clients.kube.client import CLUSTER_LABEL, Kube
+from steps.clients.mysql.connection import close, query
+from steps.cluster import ledger as ledger_table
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.topology import read_topology
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.drills.workload import measure as observing
+from steps.runbooks.rolling_restart.step import rolling_restart
+from steps.runbooks.scale_cluster.step import scale_cluster
+from steps.runbooks.set_topology.step import set_topology
+from steps.runbooks.switch_primary import traces
+from steps.runbooks.switch_primary.step import NAME, SwitchPrimaryOutputs, node_problem, switch_primary
 
 NET = own_subnet(86)
 ROUTER = f"{NET}.20"

@@ -18,20 +18,15 @@ from platform_help import own_subnet
 from router_help import router
 from test_mysql_switch_primary import make_pod
 
-from steps.errors import BadParameters, Refused
-from steps.kube.client import Kube
-from steps.mysql import scratch_tls, tls
-from steps.mysql.connection import (
-    SERVER_PORT,
-    Credentials,
-    close,
-    query,
-    require_verified_router,
-    root_credentials,
-    session,
-)
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster, root_secret
-from steps.mysql.topology import read_topology
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, close, query, require_verified_router, session
+from steps.clients.mysql.tls import VARIABLE, Trust, host_names, is_required
+from steps.cluster import tls
+from steps.cluster.credentials import root_credentials
+from steps.cluster.spec import scratch_tls
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster, root_secret
+from steps.cluster.topology import read_topology
+from steps.core.errors import BadParameters, Refused
 
 SERVICE = "demo-instances.tiphys.svc.cluster.local"
 Present = Callable[[dict[str, str] | None], None]
@@ -76,7 +71,7 @@ def present(server: Server, kube: Kube, tmp_path: Path, monkeypatch: pytest.Monk
             path.write_text(keys[path.name] if keys else "")
         load(*map(str, paths))
 
-    monkeypatch.setenv(tls.VARIABLE, "on")
+    monkeypatch.setenv(VARIABLE, "on")
     yield present
     load(*original)
     close(admin)
@@ -122,7 +117,7 @@ def test_any_certificate_is_accepted_while_the_setting_is_off(
     server: Server, kube: Kube, present: Present, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     present(self_signed())
-    monkeypatch.setenv(tls.VARIABLE, " Off ")
+    monkeypatch.setenv(VARIABLE, " Off ")
     assert cipher(server, credentials_for(kube, tlsUseSelfSigned=True))
 
 
@@ -137,7 +132,7 @@ def test_certificate_with_another_name_is_accepted_only_from_a_router(
         cipher(server, credentials)
     other_ca = credentials_for(kube)
     # Turn off TLS verification, because the test Router inherits the environment and must connect without TLS.
-    monkeypatch.delenv(tls.VARIABLE)
+    monkeypatch.delenv(VARIABLE)
     # Log in over TLS once, because a login without TLS works only after the server has cached the password.
     cipher(server, ROOT)
     with router(address, [server.address]):
@@ -171,9 +166,9 @@ def test_cluster_without_a_usable_ca_is_refused(kube: Kube) -> None:
 
 
 def test_misspelled_setting_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(tls.VARIABLE, "onn")
+    monkeypatch.setenv(VARIABLE, "onn")
     with pytest.raises(BadParameters, match="mysql-tls-verify in the ConfigMap tiphys-settings is 'onn'"):
-        tls.is_required()
+        is_required()
 
 
 def test_scratch_cluster_is_verified_with_its_own_ca(
@@ -187,7 +182,7 @@ def test_scratch_cluster_is_verified_with_its_own_ca(
     present(secret["stringData"])
     with session(server.address, SERVER_PORT, root_credentials(kube, kube.create("innodbclusters", cluster))) as mysql:
         assert isinstance(mysql._socket.sock, ssl.SSLSocket)
-        names = tls.host_names(mysql._socket.sock.getpeercert() or {})
+        names = host_names(mysql._socket.sock.getpeercert() or {})
     assert names == [f"*.verify-a-instances.tiphys.svc.{domain}" for domain in ("cluster.local", "corp.test")]
 
 
@@ -205,7 +200,7 @@ def test_scratch_cluster_is_verified_with_its_own_ca(
 )
 def test_host_name_must_be_that_of_a_server_pod(name: str, template: str | None, accepted: bool) -> None:
     cluster = {"metadata": {"name": "demo"}, "spec": {"serviceFqdnTemplate": template}}
-    trust = tls.Trust("demo", "demo-ca", "", tls.service_name(cluster, "tiphys"))
+    trust = Trust("demo", "demo-ca", "", tls.service_name(cluster, "tiphys"))
     common_name = {"subject": ((("commonName", name),),)}
     assert trust.names_a_server({"subjectAltName": (("DNS", name),)}) == trust.names_a_server(common_name) == accepted
     assert not trust.names_a_server({**common_name, "subjectAltName": (("DNS", "db.example.com"),)})

@@ -14,23 +14,24 @@ from test_mysql_tls import Present, cipher, credentials_for, issued
 from test_mysql_tls import present as present  # Imported as a pytest fixture.
 from test_verify_scratch import order
 
-from steps.archive_binlogs.account import account_for, create_account
-from steps.check_cluster.step import check_all_clusters
-from steps.deploy_cluster.step import create_or_update
-from steps.errors import Refused, StepError
-from steps.incident_report.step import incident_report
-from steps.kube.client import Kube
-from steps.mysql import tls
-from steps.mysql.connection import SERVER_PORT, root_credentials, session
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.verify_backup.scratch_cluster import create_or_resume
+from steps.backups.scratch.cluster import create_or_resume
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import SERVER_PORT, session
+from steps.clients.mysql.tls import SETTING, VARIABLE
+from steps.cluster.credentials import root_credentials
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.errors import Refused, StepError
+from steps.runbooks.archive_binlogs.account import account_for, create_account
+from steps.runbooks.check_all_clusters.step import check_all_clusters
+from steps.runbooks.deploy_cluster.step import create_or_update
+from steps.runbooks.incident_report.step import incident_report
 from workflows.pack import container
 
 pytestmark = pytest.mark.usefixtures("present")
 
 
 def test_steps_get_the_setting_from_the_config_map() -> None:
-    (variable,) = (each for each in container(check_all_clusters).env if each.name == tls.VARIABLE)
+    (variable,) = (each for each in container(check_all_clusters).env if each.name == VARIABLE)
     source = variable.value_from.config_map_key_ref
     assert (source.name, source.key, source.optional) == ("tiphys-settings", "mysql-tls-verify", True)
 
@@ -87,7 +88,7 @@ def incident(kube: Kube, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cal
 def test_incident_report_queries_a_verified_server(present: Present, incident: Callable[[], dict[str, Any]]) -> None:
     present(issued())
     report = incident()
-    assert (report["primary"], report["online"]) == ("demo-0", 1) and tls.SETTING not in json.dumps(report)
+    assert (report["primary"], report["online"]) == ("demo-0", 1) and SETTING not in json.dumps(report)
 
 
 @pytest.mark.parametrize(
@@ -114,7 +115,7 @@ def test_incident_report_says_that_verification_prevented_its_queries(
     finally:
         kube.patch("innodbclusters", "demo", {"spec": dict.fromkeys(spec)})
     assert report["cause"] == "unknown" and "did not report ONLINE" not in report["summary"]
-    assert tls.SETTING in report["summary"] and "state of the group is unknown" in report["summary"]
+    assert SETTING in report["summary"] and "state of the group is unknown" in report["summary"]
     assert advice in report["advice"] and "once the servers respond" not in report["advice"]
     assert [member["state"] for member in report["members"]] == ["not verified"]
     assert "root account could not be read" not in json.dumps(report)

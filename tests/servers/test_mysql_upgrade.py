@@ -12,16 +12,21 @@ from mysql_group import ROOT, Server
 from test_mysql_restart import Kubelet, object_of, primary
 from waiting import eventually
 
-from steps.errors import Refused, StepError
-from steps.kube.client import Kube
-from steps.locks import cluster_lock
-from steps.mysql import down_members, restart
-from steps.mysql.restart_plan import SERVER_CONTAINER
-from steps.mysql.topology import read_topology
-from steps.undo.step import drill_undo
-from steps.upgrade_cluster.images import STRATEGY_ANNOTATION, pause_updates, tags, template_tag, updates_paused
-from steps.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_version, try_rollback
-from steps.upgrade_cluster.step import CheckUpgradeOutputs, UpgradeClusterOutputs, check_upgrade, upgrade_cluster
+from steps.clients.kube.client import Kube
+from steps.cluster.changes import down_members, restart
+from steps.cluster.changes.restart_plan import SERVER_CONTAINER
+from steps.cluster.locks import cluster_lock
+from steps.cluster.operator.images import STRATEGY_ANNOTATION, pause_updates, tags, template_tag, updates_paused
+from steps.cluster.topology import read_topology
+from steps.core.errors import Refused, StepError
+from steps.runbooks.upgrade_cluster.rollback import NAME, ROLLBACK_FAILED, set_version, try_rollback
+from steps.runbooks.upgrade_cluster.step import (
+    CheckUpgradeOutputs,
+    UpgradeClusterOutputs,
+    check_upgrade,
+    upgrade_cluster,
+)
+from steps.runs.rollback.step import drill_undo
 
 RUN = "upgrade-1"
 ROLLING = {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}

@@ -9,15 +9,15 @@ import pytest
 from test_drill_reap_worst import drilled, noted, run
 from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 
-from steps.errors import StepError
-from steps.kube.client import Kube
-from steps.locks import cluster_lock, journal
-from steps.mysql.topology import Member, Topology
-from steps.mysql.waiting import ClusterSnapshot
-from steps.upgrade_cluster import rollback
-from steps.upgrade_cluster import step as upgrade_cluster
-from steps.upgrade_cluster.images import pause_updates, resume_updates, updates_paused
-from steps.upgrade_cluster.roll import RollingUpgrade
+from steps.clients.kube.client import Kube
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.operator.images import pause_updates, resume_updates, updates_paused
+from steps.cluster.topology import Member, Topology
+from steps.cluster.waiting import ClusterSnapshot
+from steps.core.errors import StepError
+from steps.runbooks.upgrade_cluster import rollback
+from steps.runbooks.upgrade_cluster import step as upgrade_cluster
+from steps.runbooks.upgrade_cluster.roll import RollingUpgrade
 
 BEFORE = {"version": "9.7.3", "target": "9.7.4", "back": "in place", "servers": {}}
 

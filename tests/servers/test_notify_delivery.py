@@ -7,11 +7,12 @@ import pytest
 from notify_help import receiving, secret, workflow
 from waiting import eventually
 
-from steps.errors import StepError
-from steps.notify import delivery, state, sweep
-from steps.notify.step import STATUS_VARIABLE, notify, notify_test
-from steps.reap import step as reaping
-from steps.reap.step import reap
+from steps.core.errors import StepError
+from steps.runbooks.notify_test.step import notify_test
+from steps.runbooks.reap import step as reaping
+from steps.runbooks.reap.step import reap
+from steps.runs.notify import delivery, state, sweep
+from steps.runs.notify.step import STATUS_VARIABLE, notify
 
 FAILED = "backup on demo failed"
 

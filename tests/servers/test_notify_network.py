@@ -14,14 +14,14 @@ import pytest
 from http_help import Quiet
 from notify_help import receiving, secret
 
-from steps.errors import StepError
-from steps.notify import state
-from steps.notify.message import Message
-from steps.notify.network import applied
-from steps.notify.senders import NotSent, sender_for
-from steps.notify.settings import Network
-from steps.notify.step import notify_test
-from steps.reap.step import reap
+from steps.core.errors import StepError
+from steps.runbooks.notify_test.step import notify_test
+from steps.runbooks.reap.step import reap
+from steps.runs.notify import state
+from steps.runs.notify.message import Message
+from steps.runs.notify.network import applied
+from steps.runs.notify.senders import NotSent, sender_for
+from steps.runs.notify.settings import Network
 
 MESSAGE = Message("key", "failure", "Title", "CERTIFICATE_VERIFY_FAILED error=404", "2026-11-21T12:00:00Z", "db")
 

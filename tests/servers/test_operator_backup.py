@@ -18,29 +18,30 @@ from installation_help import US, in_our_pod
 from pods_help import Cluster, cluster
 from waiting import eventually
 
-from steps.backup import operator_backup, operator_manifest
-from steps.backup.operator_backup import OperatorBackupRequest, Timeouts
-from steps.backup.operator_locks import protect_members
-from steps.backup.step import back_up as own_backup
-from steps.backup.watchdog import SnapshotLost
-from steps.dumps import layout, mysqlbackup
-from steps.dumps.catalog import find_backup
-from steps.dumps.layout import backup_prefix
-from steps.dumps.manifest import MANIFEST, Manifest
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import FolderSource
-from steps.errors import BadParameters, StepError, TimedOut
-from steps.kube import client
-from steps.kube.client import Kube
-from steps.kube.errors import NotFound
-from steps.mysql.connection import Credentials, query, session
-from steps.mysql.operator_accounts import names_in_secrets
-from steps.mysql.topology import read_topology
-from steps.restore.foreign_dumps import find_foreign, is_foreign, log_disabled_events
-from steps.restore.rows import Target
-from steps.restore.step import restore_from
-from steps.s3.bucket import Bucket
-from steps.s3.settings import Settings
+from steps.backups.catalog.foreign_dumps import find_foreign, is_foreign, log_disabled_events
+from steps.backups.catalog.listing import find_backup
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumping.watchdog import SnapshotLost
+from steps.backups.dumps import layout, mysqlbackup
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import FolderSource
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.kube import client
+from steps.clients.kube.client import Kube
+from steps.clients.kube.errors import NotFound
+from steps.clients.mysql.connection import Credentials, query, session
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.settings import Settings
+from steps.cluster.operator.accounts import names_in_secrets
+from steps.cluster.topology import read_topology
+from steps.core.errors import BadParameters, StepError, TimedOut
+from steps.runbooks.backup.operator import backup as operator_backup
+from steps.runbooks.backup.operator import manifest as operator_manifest
+from steps.runbooks.backup.operator.backup import OperatorBackupRequest, Timeouts
+from steps.runbooks.backup.operator.locks import protect_members
+from steps.runbooks.backup.step import back_up as own_backup
 from tiphys.local.platform.access import write_kubeconfig
 from tiphys.local.s3.credentials import load_or_make
 from tiphys.local.s3.state import wait_until_ready

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 from backup_server import clear_bucket
 
-from steps.backup.operator_backup import OperatorBackupRequest, Timeouts, _create, back_up
-from steps.dumps import mysqlbackup
-from steps.dumps.catalog import OPERATOR_REQUESTS, read_catalog
-from steps.dumps.layout import DONE, InvalidDump, backup_prefix
-from steps.dumps.manifest import MANIFEST
-from steps.errors import StepError
-from steps.kube.errors import NotFound
-from steps.s3.settings import Settings
+from steps.backups.catalog.listing import OPERATOR_REQUESTS, read_catalog
+from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.dumps import mysqlbackup
+from steps.backups.dumps.layout import DONE, InvalidDump, backup_prefix
+from steps.clients.kube.errors import NotFound
+from steps.clients.s3.settings import Settings
+from steps.core.errors import StepError
+from steps.runbooks.backup.operator.backup import OperatorBackupRequest, Timeouts, _create, back_up
 
 pytestmark = pytest.mark.usefixtures("fast_clock")
 

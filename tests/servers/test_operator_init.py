@@ -12,8 +12,8 @@ from mysql_group import MEMBER, ROOT, Server
 from s3_faults import Proxy, bucket_of
 from s3_faults import Server as S3Server
 
-from steps.errors import Refused, StepError
-from steps.mysql.connection import query, session
+from steps.clients.mysql.connection import query, session
+from steps.core.errors import Refused, StepError
 from tiphys.local.containers import init_db
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.backup_spec import InitSpec, S3Location

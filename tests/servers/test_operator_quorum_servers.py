@@ -17,7 +17,7 @@ from operator_help import member
 from platform_help import own_subnet
 from waiting import eventually
 
-from steps.mysql.connection import close, query
+from steps.clients.mysql.connection import close, query
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.sql import SqlError
 from tiphys.local.operator import group, quorum

@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from steps.backup.operator_manifest import Origin, read_back, write_manifest
-from steps.dumps.layout import DONE, INSTANCE, backup_prefix, parse_chunk_name
-from steps.dumps.manifest import MANIFEST, Manifest
-from steps.dumps.metadata import read_plan
-from steps.dumps.source import FolderSource, S3Source
-from steps.errors import StepError
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumps.layout import DONE, INSTANCE, backup_prefix, parse_chunk_name
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import FolderSource, S3Source
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import StepError
+from steps.runbooks.backup.operator.manifest import Origin, read_back, write_manifest
 
 REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 ORIGIN = Origin("demo", "tiphys", "demo-1", "a uuid", {("shop", "yearly"): "ENABLED"}, ("shop",), ("logs",))

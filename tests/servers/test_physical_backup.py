@@ -30,26 +30,26 @@ from physical_help import (
 )
 from waiting import eventually
 
-from steps.backup.decrypt import FolderTarget, decrypt_files
-from steps.dumps.catalog import find_backup, read_catalog
-from steps.dumps.encryption import MAGIC
-from steps.dumps.layout import backup_prefix
-from steps.dumps.manifest import MANIFEST, NotADump
-from steps.errors import Refused, StepError, Temporary
-from steps.health.backup_status import backup_status
-from steps.mysql.connection import query, session
-from steps.physical import monitor, protocol, renames
-from steps.physical.donor import serve
-from steps.physical.protocol import Stage
-from steps.physical.stored import DamagedObject
-from steps.physical.unpack import unpack
-from steps.prune_backups.retention import Decision
-from steps.restore.find_backup import find_backup as find_step
-from steps.restore.physical.recipient import remove_channels, undo_replica_role
-from steps.restore.physical.seed import BACKUP_ANNOTATION
-from steps.restore.step import restore
-from steps.s3.inventory import list_uploads
-from steps.verify_backup.objects import check_objects
+from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.catalog.manifest import MANIFEST, NotADump
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.encryption import MAGIC
+from steps.backups.physical import monitor, protocol, renames
+from steps.backups.physical.donor import serve
+from steps.backups.physical.protocol import Stage
+from steps.backups.physical.seeding.recipient import remove_channels, undo_replica_role
+from steps.backups.physical.seeding.seed import BACKUP_ANNOTATION
+from steps.backups.physical.stored import DamagedObject
+from steps.backups.physical.unpack import unpack
+from steps.backups.status.backups import backup_status
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.inventory import list_uploads
+from steps.core.errors import Refused, StepError, Temporary
+from steps.runbooks.backup.decrypt import FolderTarget, decrypt_files
+from steps.runbooks.prune_backups.retention import Decision
+from steps.runbooks.restore.find_backup import find_backup as find_step
+from steps.runbooks.restore.step import restore
+from steps.runbooks.verify_backup.objects import check_objects
 from tiphys.fleet.stored import Manifests, StoredCluster
 from tiphys.runs.backups import page
 
@@ -137,9 +137,11 @@ def test_unfinished_restore_is_not_continued_for_another_source(stored, bucket, 
     name = stored.manifest.name
     begun = {"metadata": {"annotations": {BACKUP_ANNOTATION: name}}, "spec": {}}
     kube = SimpleNamespace(namespace="tiphys", find=lambda *_: begun)
-    monkeypatch.setattr("steps.kube.client.connect", lambda _: kube)
-    monkeypatch.setattr("steps.restore.step.on_primary", lambda *_: sys.exit(f"continued {name}"))
-    monkeypatch.setattr("steps.restore.find_backup._physical_outputs", lambda *_, **__: sys.exit(f"continued {name}"))
+    monkeypatch.setattr("steps.clients.kube.client.connect", lambda _: kube)
+    monkeypatch.setattr("steps.backups.loading.primary.on_primary", lambda *_: sys.exit(f"continued {name}"))
+    monkeypatch.setattr(
+        "steps.runbooks.restore.find_backup._physical_outputs", lambda *_, **__: sys.exit(f"continued {name}")
+    )
     for variable, value in s3_environment(bucket).items():
         monkeypatch.setenv(variable, value)
 

@@ -27,12 +27,13 @@ from physical_help import (
 from test_archiver_soak import with_keyring
 from waiting import eventually
 
-from steps.errors import Refused, StepError
-from steps.mysql.connection import session
-from steps.physical.unpack import unpack
-from steps.restore.physical import recipient
-from steps.restore.rows import Target
-from steps.verify_backup import physical, record
+from steps.backups.loading.rows import Target
+from steps.backups.physical.seeding import recipient
+from steps.backups.physical.unpack import unpack
+from steps.backups.scratch import records as record
+from steps.clients.mysql.connection import session
+from steps.core.errors import Refused, StepError
+from steps.runbooks.verify_backup import physical
 from tiphys.local.mysql import packages
 
 pytestmark = pytest.mark.soak

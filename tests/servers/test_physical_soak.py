@@ -37,41 +37,41 @@ from physical_help import (
 from s3_faults import ALWAYS, Fault, bucket_of
 from waiting import eventually
 
-from steps.backup.release import release
-from steps.dumps.catalog import read_catalog
-from steps.errors import Temporary
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
-from steps.physical import playback, recorder
-from steps.physical.donor import serve
-from steps.physical.protocol import Stage
-from steps.physical.unpack import unpack
-from steps.prune_backups.removal import apply
-from steps.prune_backups.retention import RetentionRules
-from steps.prune_backups.step import make_plan
-from steps.s3 import retry
-from steps.s3.inventory import list_uploads
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.physical import playback, recorder
+from steps.backups.physical.donor import serve
+from steps.backups.physical.protocol import Stage
+from steps.backups.physical.unpack import unpack
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3 import retry
+from steps.clients.s3.inventory import list_uploads
+from steps.core.errors import Temporary
+from steps.runbooks.backup.release import release
+from steps.runbooks.prune_backups.removal import apply
+from steps.runbooks.prune_backups.retention import RetentionRules
+from steps.runbooks.prune_backups.step import make_plan
 
 pytestmark = pytest.mark.soak
 STAGES = pytest.mark.parametrize("stage", [Stage.FILE_COPY, Stage.PAGE_COPY, Stage.REDO_COPY], ids=lambda s: s.name)
 KILLED_STEP = """
 import os, sys, pytest, physical_help
-from steps.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket
 physical_help.at_stage(pytest.MonkeyPatch(), int(sys.argv[1]), lambda: os.kill(os.getpid(), 9))
 physical_help.take(Bucket.from_environment(), sys.argv[2], "killed")
 """
 RELEASED_CODE = """
 import os, sys
-from steps.errors import StepError
+from steps.core.errors import StepError
 if os.path.isdir("steps/dumps"):
-    from steps.dumps.catalog import find_backup, read_catalog
-    from steps.dumps.manifest import Manifest
-    from steps.dumps.source import read_all
-    from steps.prune_backups.step import Bucket, apply, make_plan, read_rules
+    from steps.backups.catalog.listing import find_backup, read_catalog
+    from steps.backups.catalog.manifest import Manifest
+    from steps.backups.dumps.source import read_all
+    from steps.runbooks.prune_backups.step import Bucket, apply, make_plan, read_rules
 else:
-    from steps.backup.catalogue import find as find_backup, read_catalogue as read_catalog
-    from steps.backup.prune import Bucket, Manifest, carry_out as apply, make_plan, rules_of as read_rules
-    from steps.backup.source import read_all
+    from steps.backups.catalog.listing import find_backup as find_backup, read_catalogue as read_catalog
+    from steps.runbooks.prune_backups.step import Bucket, Manifest, carry_out as apply, make_plan, rules_of as
+    read_rules from steps.backups.dumps.source import read_all
 assert all(module.__file__.startswith(os.getcwd()) for name, module in sys.modules.items() if name[:6] == "steps.")
 bucket, cluster = Bucket.from_environment(), "released"
 catalog = read_catalog(bucket)
@@ -277,7 +277,7 @@ def test_exit_handler_and_second_backup_do_not_end_a_running_backup(original, bu
         with pytest.raises(Temporary, match="Another physical backup"):
             take(bucket)
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("steps.backup.release.MONITOR_TIMEOUT_SECONDS", -10)
+            patch.setattr("steps.runbooks.backup.release.MONITOR_TIMEOUT_SECONDS", -10)
             assert not release(SOURCE, ROOT, "demo-0")
 
     at_stage(monkeypatch, Stage.PAGE_COPY, interfere)

@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 from book_help import make_book
 
-from steps.deploy_cluster.step import create_or_update
-from steps.kube.client import Kube, Object
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.mysql.source_spec import SourceSpec
-from steps.restore import create_copy
-from steps.verify_backup.record import VerificationRequest
-from steps.verify_backup.scratch_cluster import create_or_resume, scratch_name
+from steps.backups.scratch.cluster import create_or_resume, scratch_name
+from steps.backups.scratch.records import VerificationRequest
+from steps.clients.kube.client import Kube, Object
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.spec.source import SourceSpec
+from steps.runbooks.deploy_cluster.step import create_or_update
+from steps.runbooks.restore import create_copy
 from tiphys.install import check_step_image, pack
 from tiphys.local.innodbcluster.spec import merged
 

@@ -11,21 +11,21 @@ from roles_help import may
 from test_diverged_members import catch_up, commit_empty, insert, next_gtid, on_secondary, shop, stopped
 from test_mysql_switch_primary import READY, make_cluster
 
-from steps.check_cluster.examine import examine
-from steps.errors import Refused, StepError, TimedOut, VerdictFail
-from steps.health import read_facts
-from steps.kube.client import CLUSTER_LABEL, Kube
-from steps.kube.errors import NotFound
-from steps.kube.pods import is_terminating
-from steps.locks import cluster_lock, journal
-from steps.locks.waiting_rollback import waiting
-from steps.mysql import held_gtids
-from steps.mysql.connection import query
-from steps.reap.step import reap
-from steps.rebuild_member import survey, volume
-from steps.rebuild_member.step import rebuild_member, rebuild_preflight
-from steps.scale_cluster import step as scale_step
-from steps.undo.step import drill_undo
+from steps.clients.kube.client import CLUSTER_LABEL, Kube
+from steps.clients.kube.errors import NotFound
+from steps.clients.kube.pods import is_terminating
+from steps.clients.mysql import held_gtids
+from steps.clients.mysql.connection import query
+from steps.cluster.health import read_facts
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks.waiting_rollback import waiting
+from steps.core.errors import Refused, StepError, TimedOut, VerdictFail
+from steps.runbooks.reap.step import reap
+from steps.runbooks.rebuild_member import survey, volume
+from steps.runbooks.rebuild_member.step import rebuild_member, rebuild_preflight
+from steps.runbooks.scale_cluster import step as scale_step
+from steps.runs.inspection.examine import examine
+from steps.runs.rollback.step import drill_undo
 
 __all__ = ["shop"]
 pytestmark = pytest.mark.timeout(900)

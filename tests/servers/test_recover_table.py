@@ -14,26 +14,26 @@ from mysql_group import ROOT
 from recovery_help import empty, recover_into
 from replace_help import at, definitions, die, leftovers
 
-from steps.binlogs.impact.partial import narrowed
-from steps.dumps.catalog import read_catalog
-from steps.dumps.encryption import VARIABLES
-from steps.dumps.layout import backup_prefix
-from steps.dumps.leases import active_leases
-from steps.dumps.metadata import read_plan
-from steps.dumps.source import S3Source
-from steps.errors import BadParameters, Incomplete, Refused, StepError
-from steps.mysql.connection import query, session
-from steps.recover_table import step
-from steps.recover_table.cleanup import settle
-from steps.recover_table.plan import plan_tables
-from steps.recover_table.request import Request
-from steps.recover_table.step import conclude, redacted_errors
-from steps.recover_table.transfer import TemporaryDump, Transfer
-from steps.restore.rows import Target
-from steps.restore.swap_catalog import read_catalog as read_live_catalog
-from steps.s3.inventory import server_time
-from steps.verify_backup.recovery import ScratchRecovery
-from steps.verify_backup.restore import load_part
+from steps.backups.binlogs.impact.partial import narrowed
+from steps.backups.catalog.leases import active_leases
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import S3Source
+from steps.backups.encryption import VARIABLES
+from steps.backups.loading.rows import Target
+from steps.backups.scratch.load import load_part
+from steps.backups.scratch.recovery import ScratchRecovery
+from steps.backups.swap.catalog import read_catalog as read_live_catalog
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.inventory import server_time
+from steps.core.errors import BadParameters, Incomplete, Refused, StepError
+from steps.runbooks.recover_table import step
+from steps.runbooks.recover_table.cleanup import settle
+from steps.runbooks.recover_table.plan import plan_tables
+from steps.runbooks.recover_table.request import Request
+from steps.runbooks.recover_table.step import conclude, redacted_errors
+from steps.runbooks.recover_table.transfer import TemporaryDump, Transfer
 
 SHOP = (
     "CREATE TABLE app.customers (id INT PRIMARY KEY)",

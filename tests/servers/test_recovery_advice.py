@@ -7,11 +7,11 @@ from datetime import datetime, timedelta
 import pytest
 from s3_pieces import GeneratedArchive
 
-from steps.binlogs.archive import Archive
-from steps.binlogs.documents import Fork, Gap, Piece
-from steps.binlogs.plan import RecoveryTarget, plan_recovery
-from steps.dumps.catalog import read_catalog
-from steps.errors import Refused
+from steps.backups.binlogs.archive.documents import Fork, Gap, Piece
+from steps.backups.binlogs.archive.layout import Archive
+from steps.backups.binlogs.replay.plan import RecoveryTarget, plan_recovery
+from steps.backups.catalog.listing import read_catalog
+from steps.core.errors import Refused
 
 SECOND = timedelta(seconds=1)
 

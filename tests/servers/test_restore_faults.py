@@ -15,15 +15,15 @@ from platform_help import own_subnet
 from test_restore_replace import die_at
 from test_restore_server import SUMS, VECTOR, BreakingSource, sums
 
-from steps.dumps.metadata import read_plan
-from steps.dumps.source import FolderSource
-from steps.errors import Refused, StepError, Temporary
-from steps.mysql.connection import Credentials, query, session
-from steps.restore import gtids as load_gtids
-from steps.restore import indexes as load_indexes
-from steps.restore import objects as load_objects
-from steps.restore.load import RestoreOutputs, check_empty, restore_from
-from steps.restore.rows import Target
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import FolderSource
+from steps.backups.loading import gtids as load_gtids
+from steps.backups.loading import indexes as load_indexes
+from steps.backups.loading import objects as load_objects
+from steps.backups.loading.load import RestoreOutputs, check_empty, restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import Credentials, query, session
+from steps.core.errors import Refused, StepError, Temporary
 from tiphys.local.mysql import packages as mysql_packages
 
 GTIDS = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa:1-90"

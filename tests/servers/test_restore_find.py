@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from steps.dumps.layout import INSTANCE, backup_prefix
-from steps.errors import Refused
-from steps.kube import client
-from steps.restore import cloning
-from steps.restore import find_backup as module
-from steps.restore.find_backup import find_backup
-from steps.s3.bucket import Bucket
+from steps.backups.dumps.layout import INSTANCE, backup_prefix
+from steps.backups.loading import cloning
+from steps.clients.kube import client
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import Refused
+from steps.runbooks.restore import find_backup as module
+from steps.runbooks.restore.find_backup import find_backup
 
 VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 NAME = "demo-20261121-163000"

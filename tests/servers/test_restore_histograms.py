@@ -6,16 +6,16 @@ import json
 
 from mysql_group import ROOT
 
-from steps.backup.step import back_up
-from steps.binlogs.replay import executed
-from steps.dumps.histograms import read_histograms
-from steps.dumps.layout import Histogram, backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.mysql.connection import query, session
-from steps.mysql.topology import majority_topology, read_views
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
+from steps.backups.binlogs.replay.channel import executed
+from steps.backups.dumps.histograms import read_histograms
+from steps.backups.dumps.layout import Histogram, backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.cluster.topology import majority_topology, read_views
+from steps.runbooks.backup.step import back_up
 
 
 def test_histograms_come_from_the_primary_and_restore_warns_about_secondaries(group, bucket, capsys) -> None:

@@ -13,12 +13,12 @@ from mysql_group import MEMBER, ROOT, Server
 from test_restore_replace import die_at
 from test_restore_server import SUMS, VECTOR, edit
 
-from steps.dumps.source import FolderSource
-from steps.mysql.connection import query, session
-from steps.restore import indexes as load_indexes
-from steps.restore.indexes import SplitDefinition, split_definition
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
+from steps.backups.dumps.source import FolderSource
+from steps.backups.loading import indexes as load_indexes
+from steps.backups.loading.indexes import SplitDefinition, split_definition
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
 
 TABLES = {
     "plain": (

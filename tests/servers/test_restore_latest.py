@@ -7,14 +7,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.binlogs.archive import Archive
-from steps.binlogs.documents import Gap, History, Piece, iso
-from steps.binlogs.plan import RecoveryTarget
-from steps.dumps.manifest import Manifest
-from steps.errors import Refused
-from steps.mysql.gtid import GtidSet
-from steps.restore import recovery_target, request
-from steps.s3.inventory import delete_objects
+from steps.backups.binlogs.archive.documents import Gap, History, Piece, iso
+from steps.backups.binlogs.archive.layout import Archive
+from steps.backups.binlogs.replay.plan import RecoveryTarget
+from steps.backups.catalog.manifest import Manifest
+from steps.backups.recovery import target as recovery_target
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.inventory import delete_objects
+from steps.core.errors import Refused
+from steps.runbooks.restore import request
 
 NOW = datetime.now(UTC).replace(microsecond=0)
 SESSIONS, LOGS = "web.sessions", "web.logs"

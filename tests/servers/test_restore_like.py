@@ -12,23 +12,23 @@ import pytest
 from book_help import make_book
 from chart_cluster import RESOURCES, certificate, chart_cluster, placement
 
-from steps.backup.operator_manifest import Origin, write_manifest
-from steps.deploy_cluster.step import create_or_update
-from steps.dumps.encryption import Cipher, Keyring
-from steps.dumps.layout import backup_prefix
-from steps.dumps.manifest import MANIFEST
-from steps.errors import BadParameters, Refused
-from steps.mysql.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest
-from steps.mysql.source_spec import SourceSpec
-from steps.restore import find_backup as find_module
-from steps.restore.create_copy import create_copy
-from steps.restore.find_backup import find_backup
-from steps.restore.like import planned_servers
-from steps.restore.step import restore
-from steps.s3.bucket import Bucket
-from steps.verify_backup.prepare import read_manifest, with_manifest
-from steps.verify_backup.record import VerificationRequest
-from steps.verify_backup.scratch_cluster import create_or_resume
+from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.encryption import Cipher, Keyring
+from steps.backups.like import planned_servers
+from steps.backups.scratch.cluster import create_or_resume
+from steps.backups.scratch.records import VerificationRequest
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.spec.innodbcluster import DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest
+from steps.cluster.spec.source import SourceSpec
+from steps.core.errors import BadParameters, Refused
+from steps.runbooks.backup.operator.manifest import Origin, write_manifest
+from steps.runbooks.deploy_cluster.step import create_or_update
+from steps.runbooks.restore import find_backup as find_module
+from steps.runbooks.restore.create_copy import create_copy
+from steps.runbooks.restore.find_backup import find_backup
+from steps.runbooks.restore.step import restore
+from steps.runbooks.verify_backup.prepare import read_manifest, with_manifest
 
 DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 PLAIN, ENCRYPTED = "shop-20261121-163000", "shop-20261121-163001"

@@ -12,20 +12,20 @@ from backup_server import alone
 from mysql_group import ROOT, Server
 from recovery_help import SECOND_ADDRESS, borrowed
 
-from steps.backup.step import back_up
-from steps.dumps.histograms import read_histograms
-from steps.dumps.layout import Histogram, backup_prefix
-from steps.dumps.metadata import read_plan
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import FolderSource, S3Source, Source, read_all
-from steps.errors import StepError
-from steps.mysql.connection import query, quoted, session
-from steps.restore.load import RestoreOutputs, restore_from
-from steps.restore.missing import read_missing
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
-from steps.verify_backup.accounts import compare_accounts
-from steps.verify_backup.definitions import compare_definitions
+from steps.backups.comparison.accounts import compare_accounts
+from steps.backups.comparison.definitions import compare_definitions
+from steps.backups.dumps.histograms import read_histograms
+from steps.backups.dumps.layout import Histogram, backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import FolderSource, S3Source, Source, read_all
+from steps.backups.loading.load import RestoreOutputs, restore_from
+from steps.backups.loading.missing import read_missing
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, quoted, session
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import StepError
+from steps.runbooks.backup.step import back_up
 
 ADDRESS = SECOND_ADDRESS
 
@@ -146,7 +146,7 @@ def test_account_is_omitted_if_its_partial_revoke_cannot_be_restored(
             "CREATE USER app",
         ),
     )
-    monkeypatch.setattr("steps.restore.grants.allow_partial_revokes", lambda target: None)
+    monkeypatch.setattr("steps.backups.loading.grants.allow_partial_revokes", lambda target: None)
     done = restored(source)
     assert (done.verdict, done.missing_objects) == ("incomplete", "account 'support'@'%'")
     assert query(connection, "SELECT user FROM mysql.user WHERE user IN ('support', 'app')") == [("app",)]

@@ -14,15 +14,15 @@ from recovery_help import SECOND_ADDRESS as ADDRESS
 from recovery_help import borrowed
 from replace_help import Killed, at, definitions, die, drop_schemas, leftovers, run
 
-from steps.backup.step import back_up
-from steps.dumps.coverage import Coverage
-from steps.dumps.layout import backup_prefix
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import FolderSource, S3Source
-from steps.errors import Refused
-from steps.mysql.connection import query, session
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
+from steps.backups.dumps.coverage import Coverage
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import FolderSource, S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.core.errors import Refused
+from steps.runbooks.backup.step import back_up
 
 SHELL_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 CRM = (

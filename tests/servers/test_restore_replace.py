@@ -14,18 +14,19 @@ from mysql_group import MEMBER, ROOT, Server
 from soak import soak_but
 from test_restore_server import SUMS, VECTOR, flip, restore, sums, with_library, with_manifest
 
-from steps.dumps import restore_state
-from steps.dumps.metadata import read_plan
-from steps.dumps.scope import Scope, read_existing_objects
-from steps.dumps.source import FolderSource
-from steps.errors import BadParameters, Refused, StepError
-from steps.mysql.connection import query, session
-from steps.restore import displaced_tables
-from steps.restore import load as load_run
-from steps.restore import objects as load_objects
-from steps.restore import rows as load_rows
-from steps.restore.chunk_stream import DamagedChunk
-from steps.restore.rows import Target
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import FolderSource
+from steps.backups.loading import load as load_run
+from steps.backups.loading import objects as load_objects
+from steps.backups.loading import rows as load_rows
+from steps.backups.loading import state as restore_state
+from steps.backups.loading.chunk_stream import DamagedChunk
+from steps.backups.loading.rows import Target
+from steps.backups.swap import displaced_tables
+from steps.clients.mysql.connection import query, session
+from steps.cluster.restores.scope import Scope, read_existing_objects
+from steps.cluster.restores.state import ROLLED_BACK
+from steps.core.errors import BadParameters, Refused, StepError
 
 CODE, ORDERS, CUSTOMER = ("shop", "code"), ("shop", "orders"), ("shop", "customer")
 
@@ -278,9 +279,7 @@ def test_restore_killed_during_rollback_resumes_the_rollback(
     else:
         assert after > 20, "a rollback has at least 20 statements"
     assert shop_state(connection) == before
-    assert query(connection, "SELECT phase FROM tiphys.restores ORDER BY started DESC LIMIT 1") == [
-        (restore_state.ROLLED_BACK,)
-    ]
+    assert query(connection, "SELECT phase FROM tiphys.restores ORDER BY started DESC LIMIT 1") == [(ROLLED_BACK,)]
 
 
 LONG = "orders_that_a_framework_has_named_customer_id_c564eba6_fk_id"

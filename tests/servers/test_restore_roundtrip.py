@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 from mysql_group import MEMBER, ROOT, Server
 
-from steps.backup.step import back_up
-from steps.dumps.catalog import find_backup
-from steps.dumps.server_schema import Selection
-from steps.mysql.connection import query, quoted, session
-from steps.mysql.topology import majority_topology, read_views
-from steps.restore.chunk_stream import DamagedChunk
-from steps.restore.rows import Target
-from steps.restore.step import restore_from
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.listing import find_backup
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.loading.chunk_stream import DamagedChunk
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, quoted, session
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.topology import majority_topology, read_views
+from steps.runbooks.backup.step import back_up
 
 ODD = "odd `n@me`.tsv%20ü漢"
 

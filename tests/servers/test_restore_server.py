@@ -19,15 +19,16 @@ from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
 from waiting import eventually
 
-from steps.dumps import layout, restore_state
-from steps.dumps.manifest import File, Manifest
-from steps.dumps.source import FolderSource, Stream
-from steps.errors import Refused, StepError
-from steps.mysql.connection import query, session
-from steps.restore import rows as load_rows
-from steps.restore.chunk_stream import DamagedChunk
-from steps.restore.rows import Target
-from steps.restore.step import RestoreOutputs, restore_from
+from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dumps import layout
+from steps.backups.dumps.source import FolderSource, Stream
+from steps.backups.loading import rows as load_rows
+from steps.backups.loading.chunk_stream import DamagedChunk
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.cluster.restores.state import DAMAGED
+from steps.core.errors import Refused, StepError
+from steps.runbooks.restore.step import RestoreOutputs, restore_from
 
 VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 SUMS = {
@@ -361,7 +362,7 @@ class BreakingSource(FolderSource):
 
 def test_killed_restore_resumes_without_loading_rows_twice(connection: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load_rows, "TRANSACTION_BYTES", 50_000)
-    monkeypatch.setattr("steps.restore.chunk_stream.READ_BYTES", 8192)
+    monkeypatch.setattr("steps.backups.loading.chunk_stream.READ_BYTES", 8192)
     deaths, loaded = 0, [0]
     for attempt in range(30):
         source = BreakingSource(VECTOR, 60_000 * (1 + attempt))
@@ -383,11 +384,11 @@ def test_corruption_after_committed_rows_marks_restore_as_damaged(
 ) -> None:
     with_manifest(dump)
     monkeypatch.setattr(load_rows, "TRANSACTION_BYTES", 20_000)
-    monkeypatch.setattr("steps.restore.chunk_stream.READ_BYTES", 8192)
+    monkeypatch.setattr("steps.backups.loading.chunk_stream.READ_BYTES", 8192)
     flip(dump / "shop@customer@1.tsv.zst", -3000)
     with pytest.raises(DamagedChunk):
         restore(dump)
-    assert phase(connection) == restore_state.DAMAGED
+    assert phase(connection) == DAMAGED
     with pytest.raises(
         Refused, match="loaded damaged rows into this cluster. To recover, drop shop and run the restore again"
     ):
@@ -503,11 +504,11 @@ def test_selected_schemas_are_restored_without_accounts(connection: Any) -> None
 SLOW = """
 import sys, time
 from pathlib import Path
-from steps.restore import rows as load_rows
-from steps.restore.chunk_stream import RowBatches
-from steps.restore.step import restore_from
-from steps.dumps.source import FolderSource
-from steps.mysql.connection import Credentials
+from steps.backups.loading import rows as load_rows
+from steps.backups.loading.chunk_stream import RowBatches
+from steps.backups.loading.load import restore_from
+from steps.backups.dumps.source import FolderSource
+from steps.clients.mysql.connection import Credentials
 
 address, user, password, folder = sys.argv[1:]
 load_rows.TRANSACTION_BYTES = 30_000

@@ -10,19 +10,22 @@ from mysql_group import ROOT, as_new, mysql_group
 from recovery_help import borrowed, reset
 from waiting import eventually
 
-from steps.backup import dump, step
-from steps.dumps.layout import backup_prefix
-from steps.dumps.metadata import read_plan
-from steps.dumps.source import S3Source
-from steps.dumps.source_settings import SourceSettings
-from steps.errors import Refused, StepError, Temporary
-from steps.health.prepared_xa import judge_prepared, read_long_prepared
-from steps.health.read_servers import read_server
-from steps.mysql.connection import session
-from steps.restore import conflicts, live_source, recovery
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
-from steps.restore.settings import prepare_cluster
+from steps.backups.dumping import dump
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import S3Source
+from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.backups.loading.settings import prepare_cluster
+from steps.backups.recovery import conflicts
+from steps.backups.recovery import run as recovery
+from steps.clients.mysql.connection import session
+from steps.cluster.health.prepared_xa import judge_prepared, read_long_prepared
+from steps.cluster.health.read_servers import read_server
+from steps.core.errors import Refused, StepError, Temporary
+from steps.runbooks.backup import step
+from steps.runbooks.restore import live_source
 
 WIDE = f"CREATE TABLE bank.wide (id INT PRIMARY KEY, {', '.join(f'c{n} BINARY(250)' for n in range(40))})"
 FUNCTION = "CREATE FUNCTION bank.fee() RETURNS INT RETURN 3"

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from steps.dumps.metadata import read_plan
-from steps.dumps.source import S3Source, read_all
-from steps.errors import StepError, Temporary
-from steps.s3 import retry
-from steps.s3.bucket import Bucket
-from steps.s3.download import ObjectStream
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import S3Source, read_all
+from steps.clients.s3 import retry
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.download import ObjectStream
+from steps.core.errors import StepError, Temporary
 
 VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 

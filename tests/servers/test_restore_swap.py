@@ -26,13 +26,13 @@ from replace_help import (
     user_schemas,
 )
 
-from steps.dumps.source import FolderSource
-from steps.errors import Refused, StepError, Temporary
-from steps.mysql.connection import query, session
-from steps.restore import old_snapshots, short_locks
-from steps.restore.load import RestoreOutputs, restore_from
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
+from steps.backups.dumps.source import FolderSource
+from steps.backups.loading.load import RestoreOutputs, restore_from
+from steps.backups.loading.rows import Target
+from steps.backups.swap import old_snapshots, short_locks
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import Refused, StepError, Temporary
 
 ADDRESS = SECOND_ADDRESS
 LONG = "é" * 4 + "x" * 60

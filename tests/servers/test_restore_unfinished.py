@@ -13,18 +13,19 @@ from binlog_help import sql
 from mysql_group import MEMBER, ROOT
 from replace_help import Killed, at, die
 
-from steps.backup.step import backup
-from steps.deploy_cluster.step import create_or_update
-from steps.dumps import restore_request, restore_unfinished
-from steps.dumps.leases import active_leases
-from steps.errors import BadParameters, Refused
-from steps.kube.client import CLUSTER_LABEL
-from steps.mysql.innodbcluster import DEFAULT_REQUEST
-from steps.restore import step as restore_step
-from steps.restore.find_backup import find_backup
-from steps.restore.physical import choice, seed
-from steps.restore.step import restore
-from steps.s3.bucket import Bucket
+from steps.backups.catalog.leases import active_leases
+from steps.backups.loading import stored_request as restore_request
+from steps.backups.loading import unfinished as restore_unfinished
+from steps.backups.physical.seeding import choice, seed
+from steps.clients.kube.client import CLUSTER_LABEL
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST
+from steps.core.errors import BadParameters, Refused
+from steps.runbooks.backup.step import backup
+from steps.runbooks.deploy_cluster.step import create_or_update
+from steps.runbooks.restore import step as restore_step
+from steps.runbooks.restore.find_backup import find_backup
+from steps.runbooks.restore.step import restore
 
 LOAD, SWAP, AFTER_SWAP = "^LOAD DATA", "^LOCK TABLES", "^UNLOCK TABLES"
 
@@ -158,8 +159,8 @@ def test_recovery_is_unfinished_until_its_replay_ends(shop, monkeypatch):
     plan = shop.plan()
     monkeypatch.setattr(restore_step, "find_plan", lambda *_: plan)
     # The source serves as the target here, so it has already executed the archived transactions.
-    monkeypatch.setattr("steps.restore.recovery._beyond_backup", lambda *_: plan.gtids - plan.gtids)
-    monkeypatch.setattr("steps.restore.recovery._replay", lambda *_: die())
+    monkeypatch.setattr("steps.backups.recovery.run._beyond_backup", lambda *_: plan.gtids - plan.gtids)
+    monkeypatch.setattr("steps.backups.recovery.run._replay", lambda *_: die())
     assert "Replay 1 transaction." in step(restore, shop, "backup=latest", "until=latest", "dry-run=true").plan
     scheduler = sql(shop.primary, "SELECT @@event_scheduler")
     with pytest.raises(Killed):

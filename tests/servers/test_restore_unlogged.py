@@ -13,12 +13,12 @@ from test_restore_faults import assert_restored
 from test_restore_server import VECTOR
 from waiting import eventually
 
-from steps.binlogs.replay import executed
-from steps.dumps.source import FolderSource
-from steps.mysql.connection import query, session
-from steps.restore import unlogged
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
+from steps.backups.binlogs.replay.channel import executed
+from steps.backups.dumps.source import FolderSource
+from steps.backups.loading import unlogged
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
 
 # A restore checks for other servers before the load, before the first chunk, and before committing that chunk.
 CHECKS_UNTIL_FIRST_COMMIT = 3

@@ -18,12 +18,12 @@ from replace_help import at, backup_of, definitions, drop_schemas, leftovers, ru
 from soak import soak_but
 from waiting import eventually
 
-from steps.dumps.source import FolderSource
-from steps.errors import Temporary
-from steps.mysql.connection import query
-from steps.restore.load import RestoreOutputs, restore_from
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
+from steps.backups.dumps.source import FolderSource
+from steps.backups.loading.load import RestoreOutputs, restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import Temporary
 
 ROWS = 20_000
 SHOP = (

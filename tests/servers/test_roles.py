@@ -12,10 +12,11 @@ from book_help import make_book
 from roles_help import allows, documents, may, roles_of
 from test_verify_scratch import NAMESPACE, claim, create_or_resume, order, workflow
 
-from steps.kube.client import CLUSTER_WIDE, RESOURCES, Kube
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.reap.step import reap
-from steps.verify_backup import scratch_cluster
+from steps.backups.scratch import cluster as scratch_cluster
+from steps.clients.kube.client import CLUSTER_WIDE, RESOURCES, Kube
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.runbook import runbook_modules
+from steps.runbooks.reap.step import reap
 
 STEPS = Path(__file__).parents[2] / "steps"
 RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UPGRADES = (
@@ -28,56 +29,33 @@ RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UP
 INCIDENTS = "tiphys-incidents"
 REBUILDS = "tiphys-rebuilds"
 ACCOUNTS_BY_MODULE = {
-    "kube/protection.py": [RUNBOOKS, REBUILDS, UPGRADES, VERIFICATIONS, "tiphys-config", "tiphys-game-days"],
-    "incident_report/collect.py": [INCIDENTS],
-    "incident_report/present.py": [INCIDENTS],
-    "incident_report/step.py": [INCIDENTS],
-    "rebuild_member/step.py": [REBUILDS],
-    "rebuild_member/survey.py": [REBUILDS],
-    "rebuild_member/volume.py": [REBUILDS, REAP],
-    "alerts/dispatch_alerts.py": ["tiphys-alerts"],
-    "alerts/dispatch_failure.py": ["tiphys-alerts"],
-    "alerts/incidents.py": ["tiphys-alerts", RUNBOOKS],
-    "alerts/new_primary.py": [RUNBOOKS],
-    "undo_transaction/step.py": [RUNBOOKS],
-    "archive_binlogs/step.py": ["tiphys-binlogs"],
-    "mysql/operator_accounts.py": [RUNBOOKS, BACKUPS, UPGRADES, VERIFICATIONS],
-    "schedule_binlogs/step.py": [SCHEDULES],
-    "schedule_binlogs/runs.py": [SCHEDULES],
-    "schedule_binlogs/idle.py": [SCHEDULES, REAP],
-    "backup/step.py": [BACKUPS, UPGRADES],
-    "restore/abandon.py": [RUNBOOKS],
-    "restore/find_backup.py": [RUNBOOKS],
-    "restore/foreign_dumps.py": [RUNBOOKS],
-    "backup/release.py": [BACKUPS],
-    "backup/operator_backup.py": [BACKUPS],
-    "backup/operator_job.py": [BACKUPS],
-    "prune_backups/step.py": [BACKUPS],
-    "restore/step.py": [RUNBOOKS, VERIFICATIONS, REAP],
-    "recover_table/step.py": [VERIFICATIONS],
-    "recover_table/cleanup.py": [VERIFICATIONS, REAP],
-    "verify_backup/restore.py": [VERIFICATIONS],
-    "restore/source_cluster.py": [RUNBOOKS, VERIFICATIONS],
-    "restore/stranded_servers.py": [RUNBOOKS, VERIFICATIONS, REAP],
-    "restore/live_source.py": [RUNBOOKS],
-    "restore/cloning.py": [RUNBOOKS],
-    "schedules/start_for_clusters.py": [SCHEDULES],
-    "verify_backup/checks.py": [VERIFICATIONS],
-    "verify_backup/prepare.py": [VERIFICATIONS],
-    "verify_backup/replay.py": [VERIFICATIONS],
-    "verify_backup/report.py": [VERIFICATIONS],
-    "verify_backup/scratch_cluster.py": [VERIFICATIONS, REAP],
-    "check_cluster/examine.py": [RUNBOOKS],
-    "health/backup_limit.py": [RUNBOOKS],
-    "health/read_kube.py": [RUNBOOKS],
-    "locks/journal.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, VERIFICATIONS, REBUILDS],
-    "node_drain_drill/fault.py": [DRAINS],
-    "node_drain_drill/preflight.py": [DRAINS],
-    "node_drain_drill/spread.py": [DRAINS],
-    "node_drain_drill/inventory.py": [DRAINS],
-    "faults/registry.py": [RUNBOOKS],
-    "faults/freeze.py": [RUNBOOKS, REAP],
-    "kube/declared.py": [
+    "backups/loading/primary.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    "runs/schedules/start.py": [SCHEDULES],
+    "cluster/policy/protection.py": [RUNBOOKS, REBUILDS, UPGRADES, VERIFICATIONS, "tiphys-config", "tiphys-game-days"],
+    "runbooks/rebuild_member/volume.py": [REBUILDS, REAP],
+    "runs/incidents/start.py": ["tiphys-alerts", RUNBOOKS],
+    "runs/incidents/new_primary.py": [RUNBOOKS],
+    "cluster/operator/accounts.py": [RUNBOOKS, BACKUPS, UPGRADES, VERIFICATIONS],
+    "runs/schedules/idle.py": [SCHEDULES, REAP],
+    "runbooks/backup/step.py": [BACKUPS, UPGRADES],
+    "backups/catalog/foreign_dumps.py": [RUNBOOKS],
+    "runbooks/restore/step.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    "runbooks/recover_table/cleanup.py": [VERIFICATIONS, REAP],
+    "backups/scratch/load.py": [VERIFICATIONS],
+    "backups/recovery/source_cluster.py": [RUNBOOKS, VERIFICATIONS],
+    "backups/recovery/stranded_servers.py": [RUNBOOKS, VERIFICATIONS, REAP],
+    "backups/loading/cloning.py": [RUNBOOKS],
+    "backups/scratch/cluster.py": [VERIFICATIONS, REAP],
+    "runs/inspection/examine.py": [RUNBOOKS],
+    "backups/status/max_age.py": [RUNBOOKS],
+    "cluster/health/read_kube.py": [RUNBOOKS],
+    "cluster/locks/journal.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, VERIFICATIONS, REBUILDS],
+    "drills/faults/drain/fault.py": [DRAINS],
+    "drills/faults/drain/spread.py": [DRAINS],
+    "drills/faults/drain/inventory.py": [DRAINS],
+    "drills/faults/registry.py": [RUNBOOKS],
+    "drills/faults/freeze.py": [RUNBOOKS, REAP],
+    "cluster/policy/declared.py": [
         RUNBOOKS,
         BACKUPS,
         VERIFICATIONS,
@@ -89,34 +67,26 @@ ACCOUNTS_BY_MODULE = {
         REBUILDS,
     ],
     "drills/guards.py": [RUNBOOKS, GAME_DAYS],
-    "locks/cluster_lock.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
-    "locks/hold.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
-    "locks/multi_primary.py": [RUNBOOKS, REAP],
-    "workload/measure.py": [RUNBOOKS, UPGRADES],
-    "faults/partition.py": [RUNBOOKS, REAP],
-    "failover_drill/preflight.py": [RUNBOOKS],
-    "reap/step.py": [REAP],
-    "notify/settings.py": ["tiphys-notify", REAP],
-    "notify/state.py": ["tiphys-notify", REAP],
-    "notify/step.py": ["tiphys-notify"],
-    "notify/sweep.py": [REAP],
-    "faults/router_kill.py": [RUNBOOKS],
+    "cluster/locks/cluster_lock.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
+    "cluster/locks/hold.py": [RUNBOOKS, VERIFICATIONS, REAP, CONFIG, UPGRADES, REBUILDS],
+    "cluster/locks/multi_primary.py": [RUNBOOKS, REAP],
+    "drills/workload/measure.py": [RUNBOOKS, UPGRADES],
+    "drills/faults/partition.py": [RUNBOOKS, REAP],
+    "runs/notify/settings.py": ["tiphys-notify", REAP],
+    "runs/notify/state.py": ["tiphys-notify", REAP],
+    "runs/notify/step.py": ["tiphys-notify"],
+    "runs/notify/sweep.py": [REAP],
+    "drills/faults/router_kill.py": [RUNBOOKS],
     "drills/run.py": [RUNBOOKS],
     "drills/sampler.py": [RUNBOOKS],
-    "faults/server_signal.py": [RUNBOOKS],
-    "workload/app_endpoint.py": [RUNBOOKS],
+    "drills/faults/server_signal.py": [RUNBOOKS],
+    "drills/workload/app_endpoint.py": [RUNBOOKS],
     "drills/target.py": [RUNBOOKS],
-    "undo/step.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS],
-    "workload/verification.py": [RUNBOOKS, UPGRADES],
-    "game_day/drill_runs.py": [GAME_DAYS],
-    "game_day/stop_drills.py": [GAME_DAYS, REAP],
-    "game_day/preflight.py": [GAME_DAYS],
-    "game_day/run.py": [GAME_DAYS],
-    "game_day/steady_state.py": [GAME_DAYS],
-    "game_day/stop.py": [GAME_DAYS],
-    "check_cluster/step.py": [RUNBOOKS],
-    "check_cluster/triggers.py": [RUNBOOKS],
-    "mysql/connection.py": [
+    "runs/rollback/step.py": [RUNBOOKS, REAP, CONFIG, UPGRADES, REBUILDS],
+    "drills/workload/verification.py": [RUNBOOKS, UPGRADES],
+    "drills/stop_drills.py": [GAME_DAYS, REAP],
+    "runs/inspection/triggers.py": [RUNBOOKS],
+    "cluster/credentials.py": [
         RUNBOOKS,
         BACKUPS,
         VERIFICATIONS,
@@ -127,50 +97,43 @@ ACCOUNTS_BY_MODULE = {
         "tiphys-binlogs",
         REBUILDS,
     ],
-    "mysql/tls.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-binlogs", REBUILDS],
-    "mysql/quota.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones"],
-    "mysql/down_members.py": [CONFIG, UPGRADES, REAP],
-    "mysql/old_server.py": [RUNBOOKS],
-    "mysql/old_volumes.py": [RUNBOOKS],
-    "deploy_cluster/refusal.py": [RUNBOOKS],
-    "deploy_cluster/step.py": [RUNBOOKS],
-    "mysql/spec_references.py": [RUNBOOKS, VERIFICATIONS],
-    "restore/certificates.py": [RUNBOOKS],
-    "restore/create_copy.py": [RUNBOOKS],
-    "restore/like.py": [RUNBOOKS],
-    "restore/physical/choice.py": [RUNBOOKS],
-    "restore/physical/nodes.py": [RUNBOOKS],
-    "restore/physical/seed.py": ["tiphys-clones", VERIFICATIONS],
-    "health/read_facts.py": [RUNBOOKS, GAME_DAYS, UPGRADES, INCIDENTS],
-    "load_sample_data/step.py": [RUNBOOKS],
-    "mysql/restart.py": [RUNBOOKS, CONFIG, REAP, UPGRADES],
-    "set_topology/router_check.py": [RUNBOOKS],
-    "rolling_restart/step.py": [RUNBOOKS],
-    "scale_cluster/step.py": [RUNBOOKS],
-    "set_config/step.py": [CONFIG],
-    "set_topology/step.py": [RUNBOOKS],
-    "mysql/cluster_config.py": [CONFIG, REAP],
-    "set_config/restart.py": [CONFIG, REAP],
-    "set_config/undo.py": [CONFIG, REAP],
-    "switch_primary/step.py": [RUNBOOKS],
-    "mysql/topology.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES],
-    "set_topology/undo.py": [RUNBOOKS, REAP],
-    "upgrade_cluster/rollback.py": [UPGRADES, REAP],
-    "upgrade_cluster/step.py": [UPGRADES],
-    "upgrade_cluster/images.py": [UPGRADES, REAP],
-    "upgrade_cluster/preflight.py": [UPGRADES],
-    "upgrade_cluster/roll.py": [UPGRADES],
-    "upgrade_cluster/survey.py": [UPGRADES],
-    "mysql/waiting.py": [RUNBOOKS, INCIDENTS, VERIFICATIONS, GAME_DAYS, CONFIG, REAP, UPGRADES, REBUILDS],
+    "cluster/tls.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES, "tiphys-binlogs", REBUILDS],
+    "cluster/spec/quota.py": [RUNBOOKS, VERIFICATIONS, "tiphys-clones"],
+    "cluster/changes/down_members.py": [CONFIG, UPGRADES, REAP],
+    "cluster/operator/old_server.py": [RUNBOOKS],
+    "cluster/operator/old_volumes.py": [RUNBOOKS],
+    "cluster/spec/references.py": [RUNBOOKS, VERIFICATIONS],
+    "backups/like.py": [RUNBOOKS],
+    "backups/physical/seeding/choice.py": [RUNBOOKS],
+    "backups/physical/seeding/nodes.py": [RUNBOOKS],
+    "backups/physical/seeding/seed.py": ["tiphys-clones", VERIFICATIONS],
+    "cluster/health/read_facts.py": [RUNBOOKS, GAME_DAYS, UPGRADES, INCIDENTS],
+    "cluster/changes/restart.py": [RUNBOOKS, CONFIG, REAP, UPGRADES],
+    "cluster/config/stored.py": [CONFIG, REAP],
+    "runbooks/set_config/restart.py": [CONFIG, REAP],
+    "runbooks/set_config/undo.py": [CONFIG, REAP],
+    "cluster/topology.py": [RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, GAME_DAYS, CONFIG, UPGRADES],
+    "runbooks/set_topology/undo.py": [RUNBOOKS, REAP],
+    "runbooks/upgrade_cluster/rollback.py": [UPGRADES, REAP],
+    "cluster/operator/images.py": [UPGRADES, REAP],
+    "cluster/waiting.py": [RUNBOOKS, INCIDENTS, VERIFICATIONS, GAME_DAYS, CONFIG, REAP, UPGRADES, REBUILDS],
 }
-"""The ServiceAccounts under which each module's Kubernetes requests run."""
+"""The ServiceAccounts under which each module's Kubernetes requests run.
+
+A runbook's module needs an entry only if it also runs under another account than the declared one.
+"""
+ACCOUNTS_BY_MODULE = {
+    str(file.relative_to(STEPS)): [module.RUNBOOK.account]
+    for module in runbook_modules()
+    for file in Path(module.__file__).parent.rglob("*.py")
+} | ACCOUNTS_BY_MODULE
 
 VARIABLES = {
-    ("backup/operator_backup", "PLURAL"): ["mysqlbackups"],
-    ("backup/operator_job", "PLURAL"): ["mysqlbackups"],
-    ("restore/foreign_dumps", "PLURAL"): ["mysqlbackups"],
-    ("backup/operator_backup", "resource"): ["mysqlbackups", "secrets"],
-    ("verify_backup/scratch_cluster", "resource"): ["persistentvolumeclaims", "secrets"],
+    ("runbooks/backup/operator/backup", "PLURAL"): ["mysqlbackups"],
+    ("runbooks/backup/operator/job", "PLURAL"): ["mysqlbackups"],
+    ("backups/catalog/foreign_dumps", "PLURAL"): ["mysqlbackups"],
+    ("runbooks/backup/operator/backup", "resource"): ["mysqlbackups", "secrets"],
+    ("backups/scratch/cluster", "resource"): ["persistentvolumeclaims", "secrets"],
 }
 """Resource types for the Kubernetes calls that pass the type in a variable instead of a string literal.
 
@@ -260,7 +223,7 @@ def test_every_kubernetes_request_is_allowed_for_its_accounts() -> None:
         # Skip the helpers in `kube/`, because they run under the service account of the calling step.
         # Some `kube/` helpers also access nodes, which a namespaced Role cannot allow.
         for method, resource, rest in (
-            requests_in(file) if module in ACCOUNTS_BY_MODULE or not module.startswith("kube/") else ()
+            requests_in(file) if module in ACCOUNTS_BY_MODULE or not module.startswith("clients/kube/") else ()
         ):
             assert module in ACCOUNTS_BY_MODULE, f"{module} requests {resource}; add it to ACCOUNTS_BY_MODULE"
             seen.add(module)

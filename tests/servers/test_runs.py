@@ -37,7 +37,7 @@ from gateway_help import (
 )
 from platform_help import running
 
-from steps.faults.registry import FAULTS
+from steps.drills.faults.registry import FAULTS
 from tiphys.cli import cli
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings

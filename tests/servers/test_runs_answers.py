@@ -19,12 +19,13 @@ from gateway_help import create, in_kube, objects, workflows
 from http_help import Quiet, serving
 from test_runs import call, node, put_run
 
-from steps.errors import BadParameters
-from steps.kube.workflows import nodes_of, resume_patch, suspended_nodes
+from steps.clients.kube.retry import TRIES
+from steps.clients.kube.workflows import nodes_of, resume_patch, suspended_nodes
+from steps.core.errors import BadParameters
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings
 from tiphys.runs.api import Address, Cluster, Object
-from tiphys.runs.resuming import TRIES, resume, stop
+from tiphys.runs.resuming import resume, stop
 
 OUTPUTS = {"parameters": [{"name": "approve", "valueFrom": {"supplied": {}, "default": "NO"}}]}
 INPUTS = {"parameters": [{"name": "approve", "value": "NO", "enum": ["YES", "NO"]}]}

@@ -11,10 +11,10 @@ from types import SimpleNamespace
 import pytest
 from s3_unconditional import client_error, unconditional
 
-from steps.errors import StepError
-from steps.s3 import conditional
-from steps.s3.bucket import Bucket, ObjectExists, ObjectNotFound
-from steps.s3.retry import translate_errors
+from steps.clients.s3 import conditional
+from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound
+from steps.clients.s3.retry import translate_errors
+from steps.core.errors import StepError
 
 KEY = "pieces/0000000/001.json"
 ANSWERS = {"ignored": None, "501": (501, "NotImplemented"), "400": (400, "InvalidArgument")}

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from s3_faults import Fault, bucket_of
 
-from steps.backup.operator_backup import back_up_by_operator
-from steps.errors import BadParameters
-from steps.s3.bucket import Bucket
-from steps.s3.default_encryption import require_default_encryption
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.default_encryption import require_default_encryption
+from steps.core.errors import BadParameters
+from steps.runbooks.backup.operator.backup import back_up_by_operator
 
 KMS = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "ours"}
 AES = {"ServerSideEncryption": "AES256"}

@@ -18,12 +18,12 @@ from backup_server import clear_bucket
 from botocore.exceptions import ClientError
 from s3_faults import ALWAYS, Fault, Proxy, Server, bucket_of, retries
 
-from steps.errors import StepError, Temporary
-from steps.s3 import retry
-from steps.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
-from steps.s3.download import ObjectStream
-from steps.s3.retry import translate_errors
-from steps.s3.upload import SEND_BYTES, check_crc32
+from steps.clients.s3 import retry
+from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
+from steps.clients.s3.download import ObjectStream
+from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.upload import SEND_BYTES, check_crc32
+from steps.core.errors import StepError, Temporary
 
 PART = 5 * 1024 * 1024
 CONTENT = os.urandom(400_000)

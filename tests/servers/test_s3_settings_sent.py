@@ -20,8 +20,8 @@ from http_help import Quiet, serving
 from platform_help import own_subnet
 from s3_faults import ALWAYS, Fault, Proxy, Server, bucket_of
 
-from steps.errors import StepError
-from steps.s3.bucket import Upload
+from steps.clients.s3.bucket import Upload
+from steps.core.errors import StepError
 
 PLAIN = {"S3_BUCKET": "tiphys", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "hidden-secret"}
 HOST = f"{own_subnet(86)}.3"

@@ -7,10 +7,10 @@ from backup_server import alone
 from mysql_group import MEMBER, ROOT
 from replace_help import drop_schemas, run, user_schemas
 
-from steps.errors import Refused
-from steps.load_sample_data.load import DataSet
-from steps.load_sample_data.step import fill
-from steps.mysql.connection import query, session
+from steps.clients.mysql.connection import query, session
+from steps.core.errors import Refused
+from steps.runbooks.load_sample_data.load import DataSet
+from steps.runbooks.load_sample_data.step import fill
 
 
 @pytest.fixture

@@ -12,21 +12,21 @@ from test_mysql_switch_primary import place as place  # Imported as a pytest fix
 from test_mysql_switch_primary import servers as servers  # Imported as a pytest fixture.
 from test_mysql_switch_primary import switch
 
-from steps.errors import Refused, Temporary, TimedOut
-from steps.faults.fault import FaultContext
-from steps.faults.registry import Switchover
-from steps.kube.client import Kube
-from steps.locks import cluster_lock, journal
-from steps.locks.hold import hold_lock
-from steps.mysql import restart
-from steps.mysql.connection import close, query
-from steps.mysql.restart_plan import Method, RestartOptions
-from steps.mysql.set_primary import move_primary
-from steps.mysql.topology import read_topology
-from steps.reap.step import reap
-from steps.scale_cluster import step as scale_step
-from steps.set_topology.switch import choose
-from steps.undo.step import drill_undo
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import close, query
+from steps.cluster.changes import restart
+from steps.cluster.changes.restart_plan import Method, RestartOptions
+from steps.cluster.changes.set_primary import move_primary
+from steps.cluster.group_mode.switch import choose
+from steps.cluster.locks import cluster_lock, journal
+from steps.cluster.locks.hold import hold_lock
+from steps.cluster.topology import read_topology
+from steps.core.errors import Refused, Temporary, TimedOut
+from steps.drills.faults.fault import FaultContext
+from steps.drills.faults.registry import Switchover
+from steps.runbooks.reap.step import reap
+from steps.runbooks.scale_cluster import step as scale_step
+from steps.runs.rollback.step import drill_undo
 from workflows.scale_cluster import build
 
 

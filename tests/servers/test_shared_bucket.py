@@ -12,17 +12,17 @@ from s3_faults import bucket_of
 from s3_pieces import GeneratedArchive
 from shared_bucket_help import PREFIX, denial_warnings, deny, name_of, prefixed, prune, put_backup
 
-from steps.binlogs.archive import Archive, archives_of
-from steps.binlogs.documents import Piece
-from steps.binlogs.piece_file import open_piece
-from steps.dumps.catalog import find_backup, read_catalog
-from steps.dumps.leases import read_lease
-from steps.dumps.source import read_all
-from steps.errors import StepError
-from steps.restore.request import resolve
-from steps.s3.bucket import ObjectNotFound, Upload
-from steps.s3.inventory import abort_upload, delete_objects, list_page, list_uploads
-from steps.s3.retry import ObjectUnreadable
+from steps.backups.binlogs.archive.documents import Piece
+from steps.backups.binlogs.archive.layout import Archive, archives_of
+from steps.backups.binlogs.archive.piece_file import open_piece
+from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.listing import find_backup, read_catalog
+from steps.backups.dumps.source import read_all
+from steps.clients.s3.bucket import ObjectNotFound, Upload
+from steps.clients.s3.inventory import abort_upload, delete_objects, list_page, list_uploads
+from steps.clients.s3.retry import ObjectUnreadable
+from steps.core.errors import StepError
+from steps.runbooks.restore.request import resolve
 from tiphys.cli import cli
 from tiphys.install import check_s3
 from tiphys.install.kube import Kube

@@ -14,18 +14,18 @@ from recovery_help import empty
 from shared_bucket_help import PREFIX, denial_warnings, prefixed, prune
 from waiting import eventually
 
-from steps.archive_binlogs.history import history_of, open_history
-from steps.archive_binlogs.members import read_logs
-from steps.binlogs.archive import archives_of
-from steps.dumps.catalog import NAMESPACE_FIELD, find_backup, read_catalog
-from steps.dumps.manifest import Manifest
-from steps.errors import BadParameters
-from steps.restore.recovery import recover
-from steps.restore.rows import Target
-from steps.s3.bucket import Upload
-from steps.s3.retry import ObjectUnreadable
-from steps.s3.settings import Settings
-from steps.verify_backup.objects import check_objects
+from steps.backups.binlogs.archive.layout import archives_of
+from steps.backups.binlogs.members import read_logs
+from steps.backups.catalog.listing import NAMESPACE_FIELD, find_backup, read_catalog
+from steps.backups.catalog.manifest import Manifest
+from steps.backups.loading.rows import Target
+from steps.backups.recovery.run import recover
+from steps.clients.s3.bucket import Upload
+from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.settings import Settings
+from steps.core.errors import BadParameters
+from steps.runbooks.archive_binlogs.history import history_of, open_history
+from steps.runbooks.verify_backup.objects import check_objects
 from tiphys.runs.s3 import open_bucket
 
 DOCS = Path(__file__).parents[2] / "docs" / "shared-buckets.md"

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 import steps
-from steps.log import events, log
+from steps.core.log import events, log
 
 STEPS = Path(steps.__file__).parent
 
 WRITERS = """
 import sys, threading
-from steps.log import log
+from steps.core.log import log
 sys.setswitchinterval(1e-5)
 def write(number):
     for turn in range(1000):
@@ -56,8 +56,9 @@ def test_event_list_matches_the_logged_events() -> None:
 
 
 def test_events_are_sorted_and_follow_the_naming_convention() -> None:
-    names = [line.split()[0] for line in (STEPS / "events.txt").read_text().splitlines() if line[0] != "#"]
-    assert names == sorted(set(names))
+    lists = [[line.split()[0] for line in file.read_text().splitlines()[1:]] for file in STEPS.rglob("events.txt")]
+    assert all(names == sorted(names) for names in lists)
+    assert sorted(name for names in lists for name in names) == list(events())
     for name, event in events().items():
         assert re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)+", name), f"{name}: name it noun-verb, as in member-restarted"
         assert event.level in ("info", "warning", "error") and event.meaning.endswith("."), name

@@ -11,10 +11,10 @@ import pytest
 from apiserver_help import ApiServer
 from click.testing import CliRunner
 
-from steps.kube.client import Kube
-from steps.reap import step as reaping
-from steps.reap.dead_letters import LABEL, matches_run, read
-from steps.reap.step import reap
+from steps.clients.kube.client import Kube
+from steps.runbooks.reap import step as reaping
+from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
+from steps.runbooks.reap.step import reap
 from tiphys.cli import cli
 from tiphys.runs.undelivered import lines
 

@@ -16,13 +16,13 @@ from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 from undo_help import live_cluster, run_undo, start_undo, work_tables
 from waiting import eventually
 
-from steps.errors import Incomplete, Refused, Temporary
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.undo_transaction import step
-from steps.undo_transaction.run import undo
-from steps.undo_transaction.server import Server
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.errors import Incomplete, Refused, Temporary
+from steps.runbooks.undo_transaction import step
+from steps.runbooks.undo_transaction.run import undo
+from steps.runbooks.undo_transaction.server import Server
 
 pytestmark = pytest.mark.soak
 PARENTS = 600

@@ -14,13 +14,14 @@ from mysql_group import GROUP, ROOT, SETTINGS, mysql_group
 from undo_cases import CASES, ITEMS, family, typed
 from undo_help import run_undo, work_tables
 
-from steps.binlogs.archive import Archive
-from steps.binlogs.documents import Fork
-from steps.errors import Temporary
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
-from steps.undo_transaction.report import write_reports
-from steps.undo_transaction.server import Server, remove_leftovers
+from steps.backups.binlogs.archive.documents import Fork
+from steps.backups.binlogs.archive.layout import Archive
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.work_tables import remove_leftovers
+from steps.core.errors import Temporary
+from steps.runbooks.undo_transaction.report import write_reports
+from steps.runbooks.undo_transaction.server import Server
 
 soak = pytest.mark.soak
 

@@ -3,13 +3,13 @@
 import pytest
 from mysql_group import MEMBER, ROOT
 
-from steps.backup.rate_limit import RateLimiter
-from steps.backup.snapshot import take_snapshot
-from steps.dumps.key_ranges import KeyRange
-from steps.dumps.server_schema import Selection
-from steps.mysql.connection import query, session
-from steps.verify_backup.checksums import UnhashableRow, checksum_snapshot, read_checksum
-from steps.verify_backup.inventory import ObjectName, read_inventory, read_versions
+from steps.backups.comparison.checksums import UnhashableRow, checksum_snapshot, read_checksum
+from steps.backups.comparison.inventory import ObjectName, read_inventory, read_versions
+from steps.backups.dumping.snapshot import take_snapshot
+from steps.backups.dumps.key_ranges import KeyRange
+from steps.backups.dumps.server_schema import Selection
+from steps.clients.mysql.connection import query, session
+from steps.core.rate_limit import RateLimiter
 
 TABLE = ObjectName("table", "sums", "t")
 CASES = {

@@ -17,23 +17,23 @@ from typing import Any
 import pytest
 from mysql_group import MEMBER, ROOT, Server
 
-from steps.backup.step import back_up
-from steps.dumps.encryption import Keyring
-from steps.dumps.layout import backup_prefix
-from steps.dumps.manifest import MANIFEST, Manifest
-from steps.dumps.server_schema import Selection
-from steps.dumps.source import S3Source
-from steps.errors import BadParameters, StepError
-from steps.mysql.connection import query, session
-from steps.mysql.topology import majority_topology, read_views
-from steps.restore.rows import Target
-from steps.s3.bucket import Bucket
-from steps.verify_backup.checks import check_data
-from steps.verify_backup.objects import check_objects
-from steps.verify_backup.prepare import moment_of, read_manifest, with_manifest
-from steps.verify_backup.queries import UserQuery, run_queries
-from steps.verify_backup.record import ORDER, DataResult, TableResult, VerificationRequest, dump_record
-from steps.verify_backup.report import late_report, read_result
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.encryption import Keyring
+from steps.backups.loading.rows import Target
+from steps.backups.scratch.records import ORDER, DataResult, TableResult, UserQuery, VerificationRequest, dump_record
+from steps.clients.mysql.connection import query, session
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.topology import majority_topology, read_views
+from steps.core.errors import BadParameters, StepError
+from steps.runbooks.backup.step import back_up
+from steps.runbooks.verify_backup.checks import check_data
+from steps.runbooks.verify_backup.objects import check_objects
+from steps.runbooks.verify_backup.prepare import moment_of, read_manifest, with_manifest
+from steps.runbooks.verify_backup.queries import run_queries
+from steps.runbooks.verify_backup.report import late_report, read_result
 
 ADDRESS = MEMBER
 SCHEMA = "shop @1"

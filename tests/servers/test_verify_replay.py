@@ -7,9 +7,9 @@ from binlog_help import Archived, purge, sql
 from mysql_group import ROOT, as_new
 from recovery_help import borrowed
 
-from steps.dumps.catalog import read_catalog
-from steps.restore.rows import Target
-from steps.verify_backup import replay
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.loading.rows import Target
+from steps.runbooks.verify_backup import replay
 
 TABLE = ("CREATE SCHEMA shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)")
 

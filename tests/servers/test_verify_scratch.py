@@ -10,19 +10,19 @@ import pytest
 from apiserver_help import ApiServer
 from book_help import make_book
 
-from steps.errors import Refused, Temporary
-from steps.kube.client import Kube
-from steps.kube.workflows import OVER
-from steps.locks import journal
-from steps.locks.cluster_lock import ClusterLock
-from steps.locks.journal import JOURNAL_CONFIGMAP
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.parameters import CLUSTER_NAME
-from steps.reap import step as reaping
-from steps.reap.step import reap
-from steps.verify_backup import scratch_cluster as verify_scratch
-from steps.verify_backup.record import VerificationRequest
-from steps.verify_backup.scratch_cluster import LABEL, create_or_resume, orphans, remove, scratch_cluster, scratch_name
+from steps.backups.scratch import cluster as verify_scratch
+from steps.backups.scratch.cluster import LABEL, create_or_resume, orphans, remove, scratch_cluster, scratch_name
+from steps.backups.scratch.records import VerificationRequest
+from steps.clients.kube.client import Kube
+from steps.clients.kube.workflows import OVER
+from steps.cluster.locks import journal
+from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.cluster.locks.journal import JOURNAL_CONFIGMAP
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.core.errors import Refused, Temporary
+from steps.core.parameters import CLUSTER_NAME
+from steps.runbooks.reap import step as reaping
+from steps.runbooks.reap.step import reap
 
 NAMESPACE = "tiphys"
 

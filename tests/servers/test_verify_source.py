@@ -12,19 +12,19 @@ from mysql_group import REPLICATION, ROOT
 from recovery_help import borrowed
 from waiting import eventually
 
-from steps.backup.rate_limit import RateLimiter
-from steps.dumps.catalog import read_catalog
-from steps.dumps.layout import backup_prefix
-from steps.dumps.source import S3Source
-from steps.mysql.connection import query, session
-from steps.mysql.gtid import GtidSet
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
-from steps.verify_backup import compare, source
-from steps.verify_backup.compare import CompareOptions
-from steps.verify_backup.recovery import ScratchRecovery
-from steps.verify_backup.replay import check_archive
-from steps.verify_backup.scratch_cluster import stop_events
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.backups.scratch.cluster import stop_events
+from steps.backups.scratch.recovery import ScratchRecovery
+from steps.clients.mysql.connection import query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.core.rate_limit import RateLimiter
+from steps.runbooks.verify_backup import compare, source
+from steps.runbooks.verify_backup.compare import CompareOptions
+from steps.runbooks.verify_backup.replay import check_archive
 
 NUMBERS = "(WITH RECURSIVE r AS (SELECT 1 n UNION ALL SELECT n + 1 FROM r WHERE n < 500) SELECT n FROM r) numbers"
 BEFORE_BACKUP = (

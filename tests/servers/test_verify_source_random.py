@@ -16,15 +16,15 @@ from random_schemas import RandomSchema
 from random_tables import numbered
 from test_backup_random_schemas import REGRESSIONS, SEED, clear
 
-from steps.dumps.catalog import read_catalog
-from steps.dumps.layout import backup_prefix
-from steps.dumps.source import S3Source
-from steps.mysql.connection import query, session
-from steps.restore.load import restore_from
-from steps.restore.rows import Target
-from steps.verify_backup import checksums
-from steps.verify_backup.compare import CompareOptions
-from steps.verify_backup.replay import check_archive
+from steps.backups.catalog.listing import read_catalog
+from steps.backups.comparison import checksums
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, session
+from steps.runbooks.verify_backup.compare import CompareOptions
+from steps.runbooks.verify_backup.replay import check_archive
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 SETTINGS = "SET GLOBAL partial_revokes = ON, GLOBAL log_bin_trust_function_creators = ON"

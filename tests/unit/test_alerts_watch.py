@@ -11,10 +11,9 @@ import pytest
 from alerts_help import run_for_change, server_pod
 
 from eventsources import watch
-from steps.alerts.dispatch_failure import Failure, dispatch_failure
-from steps.alerts.incidents import Incident
-from steps.alerts.own_runs import arguments_of
-from steps.alerts.payload import parse_time
+from steps.runbooks.dispatch_failure.step import Failure, dispatch_failure
+from steps.runs.incidents.own_runs import arguments_of
+from steps.runs.incidents.start import Incident, parse_time
 from tiphys.local.events.check import check
 
 RECORDINGS = Path(__file__).parents[1] / "data" / "operator-pods"

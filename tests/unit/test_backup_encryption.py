@@ -12,10 +12,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from steps.dumps.encryption import SEGMENT, TAG_BYTES, Cipher, DecryptionError, Key, Keyring
-from steps.dumps.manifest import File, Manifest
-from steps.dumps.source import FolderSource, read_all
-from steps.errors import BadParameters, StepError
+from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dumps.source import FolderSource, read_all
+from steps.backups.encryption import SEGMENT, TAG_BYTES, Cipher, DecryptionError, Key, Keyring
+from steps.core.errors import BadParameters, StepError
 
 HEAD = 40
 

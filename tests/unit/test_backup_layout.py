@@ -9,9 +9,10 @@ from typing import Any
 
 import pytest
 
-from steps.dumps import server_schema
-from steps.dumps.base_names import BaseNames
-from steps.dumps.layout import (
+from steps.backups.catalog.manifest import MANIFEST, File, Manifest
+from steps.backups.dumps import server_schema
+from steps.backups.dumps.base_names import BaseNames
+from steps.backups.dumps.layout import (
     Chunk,
     Done,
     Histogram,
@@ -23,7 +24,6 @@ from steps.dumps.layout import (
     escape,
     parse_chunk_name,
 )
-from steps.dumps.manifest import MANIFEST, File, Manifest
 
 REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 

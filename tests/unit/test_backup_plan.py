@@ -9,19 +9,28 @@ import time
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError, NoCredentialsError
 
-from steps.backup.chunks import IntegerRange, plan_ranges, split
-from steps.backup.memory import FIXED_MIB, MAX_PART_BYTES, MIB, MIN_PART_BYTES, PART_COPIES, READER_MIB, plan_memory
-from steps.backup.rate_limit import RateLimiter
-from steps.backup.step import backup, choose_source
-from steps.dumps.columns import Column, primary_key_of
-from steps.dumps.ddl_writer import account_literal, sql_account
-from steps.dumps.key_ranges import KeyRange
-from steps.dumps.layout import InvalidDump
-from steps.dumps.server_schema import Selection
-from steps.errors import BadParameters, StepError, Temporary
-from steps.log import SLOWEST, Progress
-from steps.mysql.topology import Member, Topology
-from steps.s3.bucket import ObjectNotFound, translate_errors
+from steps.backups.dumping.chunks import IntegerRange, plan_ranges, split
+from steps.backups.dumping.memory import (
+    FIXED_MIB,
+    MAX_PART_BYTES,
+    MIB,
+    MIN_PART_BYTES,
+    PART_COPIES,
+    READER_MIB,
+    plan_memory,
+)
+from steps.backups.dumping.source_member import choose_source
+from steps.backups.dumps.columns import Column, primary_key_of
+from steps.backups.dumps.ddl_writer import account_literal, sql_account
+from steps.backups.dumps.key_ranges import KeyRange
+from steps.backups.dumps.layout import InvalidDump
+from steps.backups.dumps.server_schema import Selection
+from steps.clients.s3.bucket import ObjectNotFound, translate_errors
+from steps.cluster.topology import Member, Topology
+from steps.core.errors import BadParameters, StepError, Temporary
+from steps.core.log import SLOWEST, Progress
+from steps.core.rate_limit import RateLimiter
+from steps.runbooks.backup.step import backup
 
 
 def gapless(whole: IntegerRange, pieces: list[IntegerRange]) -> bool:

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from steps.dumps import result_set
-from steps.dumps.result_set import BASE64, ESCAPED, PLAIN, ResultSetReader
-from steps.errors import StepError
+from steps.backups.dumps import result_set
+from steps.backups.dumps.result_set import BASE64, ESCAPED, PLAIN, ResultSetReader
+from steps.core.errors import StepError
 
 FULL = (1 << 24) - 1
 END = b"\xfe\x00\x00\x02\x00"

@@ -5,7 +5,7 @@ import struct
 
 import pytest
 
-from steps.binlogs.events import FORMAT_DESCRIPTION, GTID, HEADER, TAGGED_GTID, BinlogReader, CorruptBinlog
+from steps.clients.mysql.binlog.events import FORMAT_DESCRIPTION, GTID, HEADER, TAGGED_GTID, BinlogReader, CorruptBinlog
 
 
 def event(kind, body):

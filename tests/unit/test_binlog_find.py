@@ -6,11 +6,12 @@ from datetime import UTC, datetime
 import click
 import pytest
 
-from steps.mysql.gtid import Gtid
+from steps.clients.mysql.gtid import Gtid
+from steps.clients.mysql.tokens import Name
 from tiphys.binlogs.charsets import decode_text
 from tiphys.binlogs.remedies import remedies
 from tiphys.binlogs.shortlist import Shortlist
-from tiphys.binlogs.statements import Name, damaged_tables
+from tiphys.binlogs.statements import damaged_tables
 from tiphys.binlogs.summary import Change, Summary
 from tiphys.binlogs.window import parse_window
 

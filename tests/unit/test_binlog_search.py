@@ -4,9 +4,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.mysql.gtid import Gtid
+from steps.clients.mysql.gtid import Gtid
+from steps.clients.mysql.tokens import Name
 from tiphys.binlogs.shortlist import Shortlist
-from tiphys.binlogs.statements import Name, classify, without_credentials
+from tiphys.binlogs.statements import classify, without_credentials
 from tiphys.binlogs.summary import Change, Summary
 
 NOON = datetime(2026, 12, 18, 12, tzinfo=UTC)

@@ -2,10 +2,10 @@
 
 import pytest
 
-from steps.binlogs.sql.accounts import Account, parse_account_change
-from steps.binlogs.sql.definition import alter_definition, create_definition
-from steps.binlogs.sql.statement import parse
-from steps.binlogs.sql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Name
+from steps.backups.binlogs.statements.accounts import Account, parse_account_change
+from steps.backups.binlogs.statements.definition import alter_definition, create_definition
+from steps.backups.binlogs.statements.statement import parse
+from steps.clients.mysql.tokens import ANSI_QUOTES, NO_BACKSLASH_ESCAPES, Name
 
 TABLE = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(5) UNIQUE, c TEXT) CHARSET latin1"
 

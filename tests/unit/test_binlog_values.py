@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from steps.binlogs.filters import changed_users, ignored_tables
-from steps.binlogs.protocol import dump_request, parse_dump_request
-from steps.errors import BadParameters
-from steps.mysql.gtid import Gtid, GtidSet
-from steps.restore.recovery_target import parse_target
+from steps.backups.binlogs.replay.filters import changed_users, ignored_tables
+from steps.backups.recovery.target import parse_target
+from steps.clients.mysql.binlog.protocol import dump_request, parse_dump_request
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.core.errors import BadParameters
 
 UUID = "3a4c4bac-e97d-5732-9658-17a6cbea77fe"
 gtids = st.sets(st.builds(Gtid, st.sampled_from([UUID, f"{UUID}:mysqlsh"]), st.integers(1, 12)))

@@ -5,12 +5,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.binlogs.documents import Fork, Gap
-from steps.health.backup_status import BackupStatus
-from steps.health.binlog_status import BinlogStatus
-from steps.health.binlogs import Archiving, judge_archiving
-from steps.health.finding import CRITICAL, OK, WARNING
-from steps.mysql.gtid import GtidSet
+from steps.backups.binlogs.archive.documents import Fork, Gap
+from steps.backups.status.backups import BackupStatus
+from steps.backups.status.binlog_checks import Archiving, judge_archiving
+from steps.backups.status.binlogs import BinlogStatus
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.health.finding import CRITICAL, OK, WARNING
 
 SECOND, NOW = timedelta(seconds=1), datetime.now(UTC)
 PROTECTED = BackupStatus(backups=True, production=True, age=timedelta(days=9))

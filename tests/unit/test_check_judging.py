@@ -12,19 +12,20 @@ from xml.etree import ElementTree
 import pytest
 from test_mysql_findings import GOOD
 
-from steps.check_cluster.examine import CheckedCluster
-from steps.check_cluster.step import NEVER, CheckClusterOutputs, failure, write_reports
-from steps.errors import FoundCritical, FoundWarning
-from steps.health import config_drift, judge, placement, servers, storage
-from steps.health import members as members_judge
-from steps.health.backup_status import BackupStatus
-from steps.health.facts import Route
-from steps.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, health
-from steps.health.placement import Note, Placement
-from steps.health.read_servers import not_after
-from steps.health.servers import Server
-from steps.health.storage import Volume, parse_df, quantity
-from steps.mysql import option_file
+from steps.backups.status.backups import BackupStatus
+from steps.clients.mysql import option_file
+from steps.cluster.health import config_drift, placement, servers, storage
+from steps.cluster.health import members as members_judge
+from steps.cluster.health.facts import Route
+from steps.cluster.health.finding import CRITICAL, OK, UNKNOWN, WARNING, Finding, health
+from steps.cluster.health.placement import Note, Placement
+from steps.cluster.health.read_servers import not_after
+from steps.cluster.health.servers import Server
+from steps.cluster.health.storage import Volume, parse_df, quantity
+from steps.core.errors import FoundCritical, FoundWarning
+from steps.runs.inspection import judge
+from steps.runs.inspection.examine import CheckedCluster
+from steps.runs.inspection.outputs import NEVER, CheckClusterOutputs, failure, write_reports
 
 NOW = datetime(2026, 11, 21, tzinfo=UTC)
 SETTINGS = {"max_connections": "151", "server_id": "1000", "sql_mode": "A,B"}

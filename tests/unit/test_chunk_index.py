@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from steps.dumps.chunk_index import ChunkIndex, chunk_length
-from steps.dumps.layout import DONE, Done, InvalidDump
+from steps.backups.dumps.chunk_index import ChunkIndex, chunk_length
+from steps.backups.dumps.layout import DONE, Done, InvalidDump
 
 REFERENCE_DUMP = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 MIB = 1024 * 1024

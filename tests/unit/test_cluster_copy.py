@@ -8,12 +8,12 @@ import pytest
 from chart_cluster import RESOURCES, chart_cluster, placement
 
 from eventsources.triggerable import runbook_of
-from steps.errors import BadParameters
-from steps.mysql.cluster_copy import copy_of, spec_for
-from steps.mysql.innodbcluster import DEFAULT_REQUEST, DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest
-from steps.mysql.source_spec import SourceSpec
-from steps.mysql.spec_references import excessive_access, references
-from steps.verify_backup.scratch_spec import scratch_fields
+from steps.backups.scratch.spec import scratch_fields
+from steps.cluster.spec.copy import copy_of, spec_for
+from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, DRILLS_LABEL, ENVIRONMENT_LABEL, ClusterRequest
+from steps.cluster.spec.references import excessive_access, references
+from steps.cluster.spec.source import SourceSpec
+from steps.core.errors import BadParameters
 from workflows.restore import build
 
 SECRET = "hunter2"

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from steps.backups.loading import objects
 from steps.compat import defaults
-from steps.errors import StepError
-from steps.restore import objects
+from steps.core.errors import StepError
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 RELEASE = (Path(__file__).parents[1] / "data/api/0.1.0-777ac35.txt").read_text()
@@ -39,7 +39,7 @@ def test_outputs_take_their_old_fields_by_position():
 
 
 def test_a_converted_call_warns_and_a_current_call_does_not(recwarn):
-    from steps.backup.step import BackupOutputs
+    from steps.runbooks.backup.step import BackupOutputs
 
     assert BackupOutputs("name", 1, 2, 3.0, "shop.broken").omitted == "shop.broken"
     assert not recwarn

@@ -2,10 +2,10 @@
 
 import pytest
 
-from steps.health.declared import judge_declaration
-from steps.kube.declaration import parse_declaration
-from steps.kube.declared import Declarations
-from steps.node_drain_drill.other_clusters import clusters_that_block
+from steps.cluster.health.declared import judge_declaration
+from steps.cluster.policy.declaration import parse_declaration
+from steps.cluster.policy.declared import Declarations
+from steps.drills.faults.drain.other_clusters import clusters_that_block
 
 
 def cluster(**labels):

@@ -3,7 +3,7 @@
 import click
 import pytest
 
-from steps.parameters import CLUSTER_NAME, OBJECT_NAME, Text, as_text
+from steps.core.parameters import CLUSTER_NAME, OBJECT_NAME, Text, as_text
 
 
 @pytest.mark.parametrize("name", ["demo", "d", "a-1", "a" * 28])

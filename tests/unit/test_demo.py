@@ -12,7 +12,7 @@ from unittest.mock import Mock, create_autospec
 import pytest
 from click.testing import CliRunner
 
-from steps.loopback import is_loopback
+from steps.clients.loopback import is_loopback
 from tiphys.commands import demo
 from tiphys.local.platform.record import hold
 

@@ -10,18 +10,18 @@ import pytest
 from drill_facts import facts, topology
 from drill_story import EXPELLED_AT, measurement, replace_pod
 
+from steps.clients.kube import cordon
+from steps.clients.kube.scheduling import selector_matches
+from steps.drills.faults.drain.eviction import FINISHED, Action, Decision
+from steps.drills.faults.drain.fault import DrainNode
+from steps.drills.faults.drain.inventory import DisruptionBudget, DrainOptions, NodeInventory, describe_event_pod
+from steps.drills.faults.drain.other_clusters import recently_restarted
+from steps.drills.faults.drain.plan import WIDTH, plan
+from steps.drills.faults.evidence import Target, router_recovered
+from steps.drills.faults.samples import PodSample
 from steps.drills.guards import refusals
-from steps.drills.result import evaluate
-from steps.drills.timeline import timeline
-from steps.faults.evidence import Target, router_recovered
-from steps.faults.samples import PodSample
-from steps.kube import cordon
-from steps.kube.drain import FINISHED, Action, Decision
-from steps.kube.scheduling import selector_matches
-from steps.node_drain_drill.fault import DrainNode
-from steps.node_drain_drill.inventory import DisruptionBudget, DrainOptions, NodeInventory, describe_event_pod
-from steps.node_drain_drill.other_clusters import recently_restarted
-from steps.node_drain_drill.plan import WIDTH, plan
+from steps.drills.report.result import evaluate
+from steps.drills.report.timeline import timeline
 
 OPTIONS = DrainOptions("run-1")
 EVICTED = Decision("tiphys", "demo-0", "uid-1", Action.EVICT, "", 90)

@@ -9,10 +9,10 @@ import yaml
 from click.testing import CliRunner
 
 from eventsources.triggerable import triggerable
-from steps.errors import BadParameters
-from steps.game_day import plan
-from steps.node_drain_drill import measure, preflight
-from steps.node_drain_drill.options import may_evict
+from steps.core.errors import BadParameters
+from steps.runbooks.game_day import plan
+from steps.runbooks.node_drain_drill import measure, preflight
+from steps.runbooks.node_drain_drill.options import may_evict
 from tiphys.runs import arguments
 from tiphys.runs.rules import rules_by_parameter
 from workflows.node_drain_drill import build

@@ -11,12 +11,12 @@ import pytest
 from drill_story import FAULT_AT, WHOLE_AT, measurement, verified
 
 from steps.drills.measurement import Measurement, load, save
-from steps.drills.page import render
-from steps.drills.report import write
-from steps.drills.result import evaluate
-from steps.drills.result import to_json as report_of
-from steps.workload.http_clients import Request
-from steps.workload.http_summary import HttpAvailability, summarize, to_json
+from steps.drills.report.page import render
+from steps.drills.report.result import evaluate
+from steps.drills.report.result import to_json as report_of
+from steps.drills.report.step import write
+from steps.drills.workload.http_clients import Request
+from steps.drills.workload.http_summary import HttpAvailability, summarize, to_json
 
 URL = "http://shop/"
 

@@ -6,12 +6,12 @@ from datetime import UTC, datetime
 import pytest
 from drill_facts import facts, topology
 
+from steps.clients.kube.workflows import phase_of
+from steps.cluster.locks.cluster_lock import ANNOTATION, ClusterLock, is_stale, read
+from steps.cluster.topology import Topology
+from steps.core.errors import Refused
+from steps.drills.faults.registry import FAULTS
 from steps.drills.guards import describe_plan, is_switched_off, kill_switch_message, refusals, require_safe
-from steps.errors import Refused
-from steps.faults.registry import FAULTS
-from steps.kube.workflows import phase_of
-from steps.locks.cluster_lock import ANNOTATION, ClusterLock, is_stale, read
-from steps.mysql.topology import Topology
 
 
 @pytest.mark.parametrize("fault", FAULTS.values(), ids=list(FAULTS))

@@ -12,19 +12,19 @@ import pytest
 from drill_facts import facts
 from waiting import eventually
 
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import Credentials
+from steps.core.errors import Refused, Temporary
+from steps.drills.faults.evidence import Target
+from steps.drills.faults.fault import Fault, FaultContext
+from steps.drills.faults.registry import FAULTS
 from steps.drills.injection import Injection
 from steps.drills.parameters import DrillParameters
 from steps.drills.run import Drill
-from steps.errors import Refused, Temporary
-from steps.faults.evidence import Target
-from steps.faults.fault import Fault, FaultContext
-from steps.faults.registry import FAULTS
-from steps.kube.client import Kube
-from steps.mysql.connection import Credentials
-from steps.workload.app_endpoint import AppEndpoint
-from steps.workload.attempts import Attempt, Outcome
-from steps.workload.clock import Clock
-from steps.workload.http_clients import Request
+from steps.drills.workload.app_endpoint import AppEndpoint
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.clock import Clock
+from steps.drills.workload.http_clients import Request
 
 CONTEXT = FaultContext(cast(Kube, None), "demo", Credentials("", ""), "run-1")
 

@@ -9,21 +9,21 @@ from typing import Any, cast
 
 import pytest
 
-from steps.errors import BadParameters
-from steps.kube.client import Kube
-from steps.mysql.connection import Credentials
-from steps.mysql.restart import RestartEvent
-from steps.mysql.restart_plan import Method, Plan
-from steps.mysql.topology import Member
-from steps.rolling_restart.step import RunSummary
-from steps.switch_primary import step as switch_primary
-from steps.switch_primary.plan import Choice
-from steps.workload.app_endpoint import AppEndpoint
-from steps.workload.downtime import Downtime
-from steps.workload.http_clients import Request
-from steps.workload.http_summary import summarize
-from steps.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
-from steps.workload.verification import LostWrite, Verification
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.changes.restart import RestartEvent
+from steps.cluster.changes.restart_plan import Method, Plan
+from steps.cluster.topology import Member
+from steps.core.errors import BadParameters
+from steps.drills.workload.app_endpoint import AppEndpoint
+from steps.drills.workload.downtime import Downtime
+from steps.drills.workload.http_clients import Request
+from steps.drills.workload.http_summary import summarize
+from steps.drills.workload.measure import MeasuredImpact, WorkloadMeasurement, endpoint_to_watch
+from steps.drills.workload.verification import LostWrite, Verification
+from steps.runbooks.rolling_restart.step import RunSummary
+from steps.runbooks.switch_primary import step as switch_primary
+from steps.runbooks.switch_primary.plan import Choice
 
 
 def impact(**verified: Any) -> MeasuredImpact:

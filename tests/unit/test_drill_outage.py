@@ -9,20 +9,20 @@ import drill_story as story
 import pytest
 from drill_facts import facts, topology
 
+from steps.clients.kube.client import ExecResult, Kube
+from steps.clients.mysql.connection import Credentials
+from steps.core.errors import StepError
+from steps.drills.faults import outage as outage_faults
+from steps.drills.faults.evidence import Target, new_primary, quorum_loss
+from steps.drills.faults.fault import FaultContext
+from steps.drills.faults.outage import FullOutage, QuorumLoss
+from steps.drills.faults.registry import FAULTS, get_fault
+from steps.drills.faults.samples import MemberSample, PodSample
 from steps.drills.guards import describe_plan, refusals
 from steps.drills.measurement import Measurement, from_json, to_json
-from steps.drills.result import evaluate
+from steps.drills.report.result import evaluate
 from steps.drills.target import rollback_state
-from steps.errors import StepError
-from steps.faults import outage as outage_faults
-from steps.faults.evidence import Target, new_primary, quorum_loss
-from steps.faults.fault import FaultContext
-from steps.faults.outage import FullOutage, QuorumLoss
-from steps.faults.registry import FAULTS, get_fault
-from steps.faults.samples import MemberSample, PodSample
-from steps.kube.client import ExecResult, Kube
-from steps.mysql.connection import Credentials
-from steps.workload.attempts import Attempt, Outcome
+from steps.drills.workload.attempts import Attempt, Outcome
 
 NOTICED_AT, FORCED_AT, BACK_AT, WHOLE_AT = 9.0, 12.0, 12.4, 20.0
 """Times at which the survivor loses quorum, a new group forms, writes resume, and all members are ONLINE."""

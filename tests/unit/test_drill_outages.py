@@ -2,7 +2,7 @@
 
 import pytest
 
-from steps.workload.downtime import OUTAGE_SECONDS, baseline_interval, downtime
+from steps.drills.workload.downtime import OUTAGE_SECONDS, baseline_interval, downtime
 
 
 def ticks(start: float, end: float, step: float = 0.01) -> list[float]:

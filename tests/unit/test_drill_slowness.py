@@ -9,12 +9,12 @@ import pytest
 from drill_story import measurement, verified
 
 from steps.drills.measurement import Measurement
-from steps.drills.page import render
-from steps.drills.report import write
-from steps.drills.result import evaluate
-from steps.drills.slowness import DegradedPeriod, degraded_periods, sentence
-from steps.drills.timeline import Band
-from steps.workload.attempts import Attempt, Outcome
+from steps.drills.report.page import render
+from steps.drills.report.result import evaluate
+from steps.drills.report.slowness import DegradedPeriod, degraded_periods, sentence
+from steps.drills.report.step import write
+from steps.drills.report.timeline import Band
+from steps.drills.workload.attempts import Attempt, Outcome
 
 FAULT, END = 10.0, 40.0
 

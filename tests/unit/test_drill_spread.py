@@ -8,13 +8,13 @@ from typing import cast
 import pytest
 from drill_facts import topology
 
-from steps.faults.fault import FaultContext
-from steps.kube.client import Kube, Object
-from steps.kube.errors import TooManyRequests
-from steps.mysql.connection import Credentials
-from steps.mysql.topology import Topology
-from steps.node_drain_drill import spread
-from steps.node_drain_drill.spread import ColocatedMember, colocated_members
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.errors import TooManyRequests
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.topology import Topology
+from steps.drills.faults.drain import spread
+from steps.drills.faults.drain.spread import ColocatedMember, colocated_members
+from steps.drills.faults.fault import FaultContext
 
 
 class BlocksOnce:

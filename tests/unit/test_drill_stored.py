@@ -11,11 +11,12 @@ import json
 from pathlib import Path
 from typing import Any, cast
 
-from steps.drills import measurement, result
-from steps.game_day import state
-from steps.kube.client import Kube
-from steps.locks import cluster_lock, journal
-from steps.workload import verification
+from steps.clients.kube.client import Kube
+from steps.cluster.locks import cluster_lock, journal
+from steps.drills import measurement
+from steps.drills.report import result
+from steps.drills.workload import verification
+from steps.runbooks.game_day import state
 
 STORED = Path(__file__).parent.parent / "data/drill-0.1.0"
 LOCKS = json.loads((STORED / "lock.json").read_text())

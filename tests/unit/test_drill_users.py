@@ -7,11 +7,11 @@ from typing import Any, cast
 import click
 import pytest
 
-from steps.errors import BadParameters
-from steps.kube.client import Kube
-from steps.workload import http_clients
-from steps.workload.app_endpoint import ANNOTATION, APP_URL, AppEndpoint, find_app_endpoint
-from steps.workload.http_clients import ANSWER_SECONDS, Request, refusal, unsteady
+from steps.clients.kube.client import Kube
+from steps.core.errors import BadParameters
+from steps.drills.workload import http_clients
+from steps.drills.workload.app_endpoint import ANNOTATION, APP_URL, AppEndpoint, find_app_endpoint
+from steps.drills.workload.http_clients import ANSWER_SECONDS, Request, refusal, unsteady
 
 
 async def test_request_timeout_is_not_rounded_up() -> None:

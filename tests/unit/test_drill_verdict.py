@@ -11,20 +11,20 @@ import drill_story as story
 import pytest
 from drill_story import measurement, verified
 
+from steps.core.report.svg import Scale, highest, rows_without_overlap, ticks
 from steps.drills import measurement as files
-from steps.drills.advice import advise
-from steps.drills.junit import to_xml
 from steps.drills.measurement import Measurement
-from steps.drills.page import render
-from steps.drills.report import write
-from steps.drills.result import Result, evaluate, to_json
-from steps.drills.timeline import Moment, Timeline, phases
-from steps.report.svg import Scale, highest, rows_without_overlap, ticks
-from steps.set_config.settings import forbidden, parse
-from steps.workload.attempts import Attempt, Outcome
-from steps.workload.clock import Stall
-from steps.workload.verification import LedgerCopy, Verification, compare, load, save
-from steps.workload.write_clients import ClientRecord
+from steps.drills.report.advice import advise
+from steps.drills.report.junit import to_xml
+from steps.drills.report.page import render
+from steps.drills.report.result import Result, evaluate, to_json
+from steps.drills.report.step import write
+from steps.drills.report.timeline import Moment, Timeline, phases
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.clock import Stall
+from steps.drills.workload.verification import LedgerCopy, Verification, compare, load, save
+from steps.drills.workload.write_clients import ClientRecord
+from steps.runbooks.set_config.settings import forbidden, parse
 
 
 def result(measured: Measurement | None = None, **losing: object) -> Result:

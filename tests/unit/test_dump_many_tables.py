@@ -9,10 +9,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from steps.dumps import layout
-from steps.dumps.manifest import File, Manifest
-from steps.dumps.metadata import read_plan
-from steps.dumps.source import FolderSource
+from steps.backups.catalog.manifest import File, Manifest
+from steps.backups.dumps import layout
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import FolderSource
 
 FEW = 150
 

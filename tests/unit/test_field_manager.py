@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from steps.kube.kubectl import FIELD_MANAGER_OPTION, kubectl
+from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION, kubectl
 from tiphys.install.kube import MANAGER
 
 ROOT = Path(__file__).parents[2]

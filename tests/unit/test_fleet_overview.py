@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from fleet_help import finished_run
 
-from steps.binlogs.spans import Span
+from steps.backups.binlogs.archive.spans import Span
 from tiphys.fleet.row import Result, Row
 from tiphys.fleet.runs import health_of
 from tiphys.fleet.table import lines

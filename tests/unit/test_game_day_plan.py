@@ -9,9 +9,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from eventsources.triggerable import triggerable
-from steps.errors import BadParameters
-from steps.game_day import plan
-from steps.game_day.options import DRILLS, NAMES_ONLY
+from steps.core.errors import BadParameters
+from steps.runbooks.game_day import plan
+from steps.runbooks.game_day.options import DRILLS, NAMES_ONLY
 from workflows.game_day import build
 
 FAULTS = plan.known_faults()

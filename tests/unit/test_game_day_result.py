@@ -11,10 +11,10 @@ from game_day_story import look, record, report, state
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from steps.game_day import junit, page
-from steps.game_day.history import MIN_RUNS, comparable, compare
-from steps.game_day.result import GameDayOptions, Result, evaluate, to_json
-from steps.report.verdict import Outcome
+from steps.core.report.verdict import Outcome
+from steps.runbooks.game_day import junit, page
+from steps.runbooks.game_day.history import MIN_RUNS, comparable, compare
+from steps.runbooks.game_day.result import GameDayOptions, Result, evaluate, to_json
 
 TWO = "switchover, crash"
 

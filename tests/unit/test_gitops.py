@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from eventsources.triggerable import runbook_of
-from steps.mysql.gitops import announce, manager_of
-from steps.upgrade_cluster.revert import git_change, sync_refusals
+from steps.cluster.spec.gitops import announce, manager_of
+from steps.runbooks.upgrade_cluster.revert import git_change, sync_refusals
 from workflows.upgrade_cluster import build
 
 ID, INSTANCE = "argocd.argoproj.io/tracking-id", "app.kubernetes.io/instance"

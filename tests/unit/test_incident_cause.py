@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from incident_help import PODS, event, members, oracle, real
 
-from steps.incident_report import own_runs, wording
-from steps.incident_report.cause import diagnose
-from steps.incident_report.evidence import ContainerRun, Evidence
+from steps.runbooks.incident_report import own_runs, wording
+from steps.runbooks.incident_report.cause import diagnose
+from steps.runbooks.incident_report.evidence import ContainerRun, Evidence
 
 SURVIVORS = ("demo-0", "demo-2")
 

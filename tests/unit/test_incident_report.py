@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 from incident_help import GROUP, PODS, real
 
-from steps.incident_report import report, timeline
-from steps.incident_report.cause import diagnose
-from steps.incident_report.evidence import Evidence, Gap
-from steps.incident_report.operator_log import own_lines
-from steps.incident_report.redact import Redactor, inline_secrets, secret_values
+from steps.cluster.operator.log import own_lines
+from steps.runbooks.incident_report import report, timeline
+from steps.runbooks.incident_report.cause import diagnose
+from steps.runbooks.incident_report.evidence import Evidence, Gap
+from steps.runbooks.incident_report.redact import Redactor, inline_secrets, secret_values
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from overlay_help import MANIFESTS, Object, named
 
-from steps.binlogs import source_server
+from steps.backups.binlogs.replay import source_server
 from tiphys.install import images, kustomize, pack
 from tiphys.runs.errors import ToolError
 

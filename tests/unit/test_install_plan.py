@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from steps.s3.settings import SECRET
+from steps.clients.s3.settings import SECRET
 from tiphys.install import (
     applyset,
     check_cluster,

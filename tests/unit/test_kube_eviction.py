@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from steps.kube.drain import (
+from steps.clients.kube.errors import NotFound
+from steps.drills.faults.drain.eviction import (
     MARGIN_SECONDS,
     REJOIN_SECONDS,
     Action,
@@ -17,7 +18,6 @@ from steps.kube.drain import (
     drain,
     drain_timeout,
 )
-from steps.kube.errors import NotFound
 
 POLICY = Policy("drill-1", "tiphys", "demo")
 OWNED: dict[str, Any] = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "u", "controller": True}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.kube.pods import abandoning_finalizers, backoff_reason, is_ready, release_command, why_not_ready
+from steps.clients.kube.pods import abandoning_finalizers, backoff_reason, is_ready, release_command, why_not_ready
 
 
 def pod(**status: Any) -> dict[str, Any]:

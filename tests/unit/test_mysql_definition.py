@@ -8,10 +8,8 @@ from typing import Any, cast
 import click
 import pytest
 
-from steps.deploy_cluster.step import create_or_update
-from steps.errors import BadParameters
-from steps.kube.client import Kube
-from steps.mysql.innodbcluster import (
+from steps.clients.kube.client import Kube
+from steps.cluster.spec.innodbcluster import (
     SETTINGS,
     ClusterRequest,
     compare,
@@ -21,6 +19,8 @@ from steps.mysql.innodbcluster import (
     new_cluster,
     root_secret,
 )
+from steps.core.errors import BadParameters
+from steps.runbooks.deploy_cluster.step import create_or_update
 
 USUAL = ClusterRequest(3, 2)
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from steps.dumps.catalog import Backup, Catalog, Verification
-from steps.health.backup_status import backup_status, judge_backups, read_backups
-from steps.health.facts import Facts, OpenRestore, Queues, Route
-from steps.health.finding import Finding, health
-from steps.health.judge import judge_facts
-from steps.health.members import judge_pods
-from steps.mysql.operator_work import PendingWork
-from steps.mysql.topology import Member, Topology
+from steps.backups.catalog.listing import Backup, Catalog, Verification
+from steps.backups.status.backups import backup_status, judge_backups, read_backups
+from steps.cluster.health.facts import Facts, OpenRestore, Queues, Route
+from steps.cluster.health.finding import Finding, health
+from steps.cluster.health.members import judge_pods
+from steps.cluster.operator.pending_work import PendingWork
+from steps.cluster.topology import Member, Topology
+from steps.runs.inspection.judge import judge_facts
 from tiphys.runs.backups import omitted_lines
 
 

@@ -8,8 +8,7 @@ from typing import Any
 import pytest
 from test_mysql_scale_plan import topology
 
-from steps.errors import BadParameters
-from steps.mysql.restart_plan import (
+from steps.cluster.changes.restart_plan import (
     Method,
     Plan,
     RestartOptions,
@@ -22,7 +21,15 @@ from steps.mysql.restart_plan import (
     restart_order,
     server_instance,
 )
-from steps.rolling_restart.step import WIDTH, describe_dry_run, format_time, parse_time, require_past, rolling_restart
+from steps.core.errors import BadParameters
+from steps.runbooks.rolling_restart.step import (
+    WIDTH,
+    describe_dry_run,
+    format_time,
+    parse_time,
+    require_past,
+    rolling_restart,
+)
 
 NOON = datetime(2026, 11, 21, 12, tzinfo=UTC)
 EARLY, LATE = "2026-11-21T11:00:00Z", "2026-11-21T12:00:03Z"

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from steps.errors import Refused
-from steps.load_sample_data.data import (
+from steps.core.errors import Refused
+from steps.runbooks.load_sample_data.data import (
     BLOCK_EMPLOYEES,
     BLOCK_ROWS,
     DEPARTMENTS,
@@ -23,7 +23,7 @@ from steps.load_sample_data.data import (
     make_rows,
     plan_blocks,
 )
-from steps.load_sample_data.load import PROGRESS_TABLE, DataSet, SchemaContent, batches, choose_action
+from steps.runbooks.load_sample_data.load import PROGRESS_TABLE, DataSet, SchemaContent, batches, choose_action
 
 Rows = dict[str, list[tuple[Any, ...]]]
 

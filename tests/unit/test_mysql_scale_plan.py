@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.mysql.topology import Member, Topology
-from steps.scale_cluster.plan import CurrentSize, plan
-from steps.scale_cluster.plan import describe as in_words
+from steps.cluster.topology import Member, Topology
+from steps.runbooks.scale_cluster.plan import CurrentSize, plan
+from steps.runbooks.scale_cluster.plan import describe as in_words
 
 
 def topology(*states: str, primary: int = 0, quorum: bool = True) -> Topology:

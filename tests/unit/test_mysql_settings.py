@@ -6,13 +6,13 @@ from typing import Any, cast
 
 import pytest
 
-from steps.errors import BadParameters
-from steps.kube.client import Kube
-from steps.mysql.cluster_config import StoredConfig, operator_variables
-from steps.mysql.option_file import has_value, merge_settings, settings_of
-from steps.set_config.plan import MemberSettings, Plan, config_as_in_spec, config_with_settings
-from steps.set_config.settings import forbidden, parse, warnings
-from steps.set_config.survey import not_by_default
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.option_file import has_value, merge_settings, settings_of
+from steps.cluster.config.stored import StoredConfig, operator_variables
+from steps.core.errors import BadParameters
+from steps.runbooks.set_config.plan import MemberSettings, Plan, config_as_in_spec, config_with_settings
+from steps.runbooks.set_config.settings import forbidden, parse, warnings
+from steps.runbooks.set_config.survey import not_by_default
 
 
 def values(text: str) -> dict[str, int | float | str]:

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from steps.errors import BadParameters, Refused
-from steps.locks.cluster_lock import ClusterLock
-from steps.mysql.topology import Member, Topology, View
-from steps.switch_primary.plan import Candidate, choose, refusals
+from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.cluster.topology import Member, Topology, View
+from steps.core.errors import BadParameters, Refused
+from steps.runbooks.switch_primary.plan import Candidate, choose, refusals
 
 SERVERS = tuple(
     Member(f"u{n}", f"h{n}", 3306, "ONLINE", "SECONDARY" if n else "PRIMARY", "9.7.4", f"demo-{n}", "1")

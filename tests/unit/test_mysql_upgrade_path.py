@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from steps.upgrade_cluster.compatibility import Finding, Inventory, findings
-from steps.upgrade_cluster.images import tag_of, unrecoverable
-from steps.upgrade_cluster.plan import WIDTH, Plan
-from steps.upgrade_cluster.version_path import Back, Path, Version, parse, upgrade_path
+from steps.cluster.operator.images import tag_of, unrecoverable
+from steps.cluster.version_path import Back, Finding, Path, Version, parse, upgrade_path
+from steps.runbooks.upgrade_cluster.compatibility import Inventory, findings
+from steps.runbooks.upgrade_cluster.plan import WIDTH, Plan
 
 
 def v(text: str) -> Version:

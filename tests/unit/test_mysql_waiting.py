@@ -9,12 +9,12 @@ from typing import Any, cast
 
 import pytest
 
-from steps.errors import TimedOut
-from steps.kube.client import Kube
-from steps.mysql import waiting
-from steps.mysql.connection import Credentials
-from steps.mysql.topology import Member, View, majority_topology
-from steps.mysql.waiting import ClusterSnapshot, wait_until
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import Credentials
+from steps.cluster import waiting
+from steps.cluster.topology import Member, View, majority_topology
+from steps.cluster.waiting import ClusterSnapshot, wait_until
+from steps.core.errors import TimedOut
 
 WAITS = {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 40s"}}
 

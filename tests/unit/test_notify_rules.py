@@ -7,12 +7,12 @@ from datetime import timedelta
 import pytest
 from notify_help import START, secret, workflow
 
-from steps.notify import state as stored
-from steps.notify.message import Message
-from steps.notify.rules import Rules
-from steps.notify.run import Run
-from steps.notify.settings import Settings, parse
-from steps.notify.state import Condition, Queued, State, stamp
+from steps.runs.notify import state as stored
+from steps.runs.notify.message import Message
+from steps.runs.notify.rules import Rules
+from steps.runs.notify.run import Run
+from steps.runs.notify.settings import Settings, parse
+from steps.runs.notify.state import Condition, Queued, State, stamp
 
 CRON = {"workflows.argoproj.io/cron-workflow": "schedule-binlogs"}
 FORM = {

@@ -4,7 +4,7 @@ import pytest
 from engine_simulation import End, Play, World
 from test_overrides import RETRY, drill, manifests, play
 
-from steps.reap.step import reap
+from steps.runbooks.reap.step import reap
 from workflows import api
 
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from steps.archive_binlogs.members import parse_owned
-from steps.drills.advice import _routing
-from steps.dumps.source_settings import SourceSettings
-from steps.mysql.gtid import GtidSet
-from steps.mysql.operator_accounts import is_internal
-from steps.verify_backup.record import VerificationRequest, now
-from steps.verify_backup.scratch_cluster import scratch_cluster
+from steps.backups.binlogs.members import parse_owned
+from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.scratch.cluster import scratch_cluster
+from steps.backups.scratch.records import VerificationRequest, now
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.operator.accounts import is_internal
+from steps.drills.report.advice import _routing
 
 RECORDED = ("mysqladmin-SjnfUeNLKR", "mysqlrouter-jYgOdCxzqn")
 FIRST, SECOND = "3ce3f9f7-1111-4222-8333-444455556666", "00000012-aaaa-4bbb-8ccc-ddddeeeeffff"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from steps.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet
 
 A, B = "3e11fa47-71ca-11e1-9e33-c80aa9429562", "bbbbbbbb-71ca-11e1-9e33-c80aa9429562"
 parse = GtidSet.parse

@@ -11,12 +11,12 @@ import jsonschema
 import pytest
 import yaml
 
-from steps.backup import operator_backup
-from steps.dumps import mysqlbackup
-from steps.dumps.layout import backup_prefix
-from steps.dumps.mysqlbackup import MySQLBackupStatus, dump_options, new_mysqlbackup, new_s3_secret
-from steps.errors import BadParameters
-from steps.restore.foreign_dumps import BACKUP, is_foreign
+from steps.backups.catalog.foreign_dumps import BACKUP, is_foreign
+from steps.backups.dumps import mysqlbackup
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.mysqlbackup import MySQLBackupStatus, dump_options, new_mysqlbackup, new_s3_secret
+from steps.core.errors import BadParameters
+from steps.runbooks.backup.operator import backup as operator_backup
 from tiphys.local.containers.aws_files import InvalidAwsFiles, bucket
 from tiphys.local.containers.backup_run import ShellSelection
 from tiphys.local.innodbcluster.backup_spec import output_name, parse_backup, parse_init

@@ -9,8 +9,8 @@ import yaml
 from click.testing import CliRunner
 from engine_simulation import End, Play, World
 
-from steps import declare
-from steps.errors import Refused
+from steps.core import declare
+from steps.core.errors import Refused
 from tiphys.runs.following import tree
 from tiphys.runs.logs import steps_with_pods
 from tiphys.runs.nodes import pod_name, rows

@@ -10,11 +10,19 @@ import pytest
 import yaml
 from hera.workflows import Steps
 
-from steps.backup.memory import FIXED_MIB, MIB, PART_COPIES, READER_MIB, plan_memory
-from steps.backup.step import MEMORY_MIB
-from steps.declare import SCRATCH_VOLUME, StepCommand, artifact, input_file, option, parameter, step, target_options
+from steps.backups.dumping.memory import FIXED_MIB, MEMORY_MIB, MIB, PART_COPIES, READER_MIB, plan_memory
+from steps.clients.s3 import settings as s3_settings
+from steps.core.declare import (
+    SCRATCH_VOLUME,
+    StepCommand,
+    artifact,
+    input_file,
+    option,
+    parameter,
+    step,
+    target_options,
+)
 from steps.drills.parameters import DrillParameters
-from steps.s3 import settings as s3_settings
 from workflows.pack import IMAGE, call, container, runbook, workflow_parameters
 from workflows.sizes import ATTEMPT_BYTES, EXECUTOR_MIB, MOVING, RUN_KIB
 

@@ -4,9 +4,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.binlogs.values import parse_moment
-from steps.errors import BadParameters
-from steps.restore.recovery_target import MOMENT
+from steps.backups.binlogs.values import parse_moment
+from steps.backups.recovery.target import MOMENT
+from steps.core.errors import BadParameters
 from tiphys.binlogs.window import parse_window
 
 INSTANT = datetime(2026, 12, 18, 10, tzinfo=UTC)

@@ -7,12 +7,12 @@ import pytest
 from test_typed_values import by_cli, by_step, by_webhook
 
 from steps.cli import main
-from steps.errors import BadParameters
-from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import my_cnf
-from steps.mysql.option_file import settings_of
-from steps.parameters import Text, describe_characters
-from steps.set_config.settings import parse
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.option_file import settings_of
+from steps.cluster.spec.innodbcluster import my_cnf
+from steps.core.errors import BadParameters
+from steps.core.parameters import Text, describe_characters
+from steps.runbooks.set_config.settings import parse
 
 A = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5"
 B = "4f22fa47-71ca-11e1-9e33-c80aa9429562:nightly:7"

@@ -5,11 +5,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.errors import BadParameters
-from steps.physical import protocol
-from steps.physical.protocol import Kind, Locator, Stage, State, UnknownFormat
-from steps.prune_backups.retention import Candidate, RetentionRules, decide
-from steps.schedules.start_for_clusters import new_workflow, weekly_workflow
+from steps.backups.physical import protocol
+from steps.backups.physical.protocol import Kind, Locator, Stage, State, UnknownFormat
+from steps.core.errors import BadParameters
+from steps.runbooks.prune_backups.retention import Candidate, RetentionRules, decide
+from steps.runs.schedules.start import new_workflow, weekly_workflow
 from tiphys.install.check_backup_key import with_physical_backups
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)

@@ -9,26 +9,27 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from steps.dumps.catalog import Backup, Catalog
-from steps.dumps.manifest import Manifest
-from steps.dumps.source_settings import SourceSettings
-from steps.errors import BadParameters, Refused, StepError, Temporary
-from steps.mysql.cluster_copy import copy_of
-from steps.mysql.gtid import GtidSet
-from steps.mysql.innodbcluster import ClusterRequest, new_cluster
-from steps.mysql.source_spec import SourceSpec
-from steps.physical.protocol import VERSION, Stage, State
-from steps.physical.stored import Recording
-from steps.recover_table.request import Request
-from steps.restore.physical import seed, step
-from steps.restore.physical.baseline import cloned_gtids
-from steps.restore.physical.choice import FINISHED_ANNOTATION, NewCluster, unfinished_backup
-from steps.restore.physical.requirements import mycnf_of, spec_problems, version_of, version_problems
-from steps.restore.physical.seed import BACKUP_ANNOTATION
-from steps.restore.rows import Target
-from steps.verify_backup import record
-from steps.verify_backup.restore import verify_restore
-from steps.verify_backup.verdict import judge
+from steps.backups.catalog.listing import Backup, Catalog
+from steps.backups.catalog.manifest import Manifest
+from steps.backups.dumps.source_settings import SourceSettings
+from steps.backups.loading.rows import Target
+from steps.backups.physical.protocol import VERSION, Stage, State
+from steps.backups.physical.seeding import seed
+from steps.backups.physical.seeding.baseline import cloned_gtids
+from steps.backups.physical.seeding.choice import FINISHED_ANNOTATION, NewCluster, unfinished_backup
+from steps.backups.physical.seeding.requirements import mycnf_of, spec_problems, version_of, version_problems
+from steps.backups.physical.seeding.seed import BACKUP_ANNOTATION
+from steps.backups.physical.stored import Recording
+from steps.backups.scratch import records as record
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.spec.copy import copy_of
+from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
+from steps.cluster.spec.source import SourceSpec
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.runbooks.recover_table.request import Request
+from steps.runbooks.restore import clone_backup as step
+from steps.runbooks.verify_backup.restore import verify_restore
+from steps.runbooks.verify_backup.verdict import judge
 
 OLD, NEW = "aaaaaaaa-0000-0000-0000-000000000001", "bbbbbbbb-0000-0000-0000-000000000002"
 
@@ -114,7 +115,7 @@ def test_latest_passes_over_a_physical_backup_that_cannot_serve_the_request(monk
     at = datetime.now(UTC)
     dump = Backup("dump", "shop", "ns", at, at, 0, 0, "tiphys", None, "8.4.2", "")
     catalog = Catalog(at, [replace(dump, name="files", method="physical"), dump])
-    monkeypatch.setattr("steps.restore.physical.choice.read_catalog", lambda *_, **__: catalog)
+    monkeypatch.setattr("steps.backups.physical.seeding.choice.read_catalog", lambda *_, **__: catalog)
     kube = SimpleNamespace(namespace="ns", find=lambda *_: existing)
     new = NewCluster(kube, None, "copy", ClusterRequest(1, 0), None, needs_dump)
     assert new.candidates("latest", "shop") == [dump]
@@ -202,8 +203,8 @@ def test_timeout_counts_against_a_backup_only_after_data_was_sent(
     order = record.VerificationRequest("run", "ns", "shop", "b", "s3://b", "full", at, method="physical")
     (tmp_path / "order").write_bytes(record.dump_record(order))
     monkeypatch.setenv("STEP_OUTPUTS", str(tmp_path))
-    monkeypatch.setattr("steps.kube.client.connect", lambda _: None)
-    monkeypatch.setattr("steps.verify_backup.restore.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
+    monkeypatch.setattr("steps.clients.kube.client.connect", lambda _: None)
+    monkeypatch.setattr("steps.backups.scratch.load.clone_scratch", lambda *_: wait_for_clone(idle_donor(sent=sent)))
     restored = record.load_record(record.RestoreResult, verify_restore.function("ns", tmp_path / "order").restoration)
     scratch = record.ScratchTimes("scratch", at, at, "8.4.2", 1)
     result = judge(order, record.ObjectsResult(1, 1, 1), scratch, restored, None, ended_at=at)

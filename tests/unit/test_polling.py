@@ -2,7 +2,7 @@
 
 import pytest
 
-from steps.polling import Clock, now, poll, poll_until, poll_with_backoff, use_clock
+from steps.core.polling import Clock, now, poll, poll_until, poll_with_backoff, use_clock
 
 
 class ManualClock(Clock):

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from steps.health.declared import suggest_protection
-from steps.health.finding import health
-from steps.kube.declaration import ENVIRONMENT, PROTECTED
-from steps.kube.declared import Declarations
-from steps.kube.production import is_production, is_protected
-from steps.mysql.innodbcluster import ClusterRequest
+from steps.cluster.health.declared import suggest_protection
+from steps.cluster.health.finding import health
+from steps.cluster.policy.declaration import ENVIRONMENT, PROTECTED
+from steps.cluster.policy.declared import Declarations
+from steps.cluster.policy.production import is_production, is_protected
+from steps.cluster.spec.innodbcluster import ClusterRequest
 
 ROOT = Path(__file__).parents[2]
 
@@ -78,4 +78,4 @@ def test_no_other_code_compares_with_production() -> None:
         if isinstance(node, ast.Compare | ast.MatchValue)
         and any(isinstance(each, ast.Constant) and each.value in ("production", "prod") for each in ast.walk(node))
     }
-    assert comparing == {"steps/kube/production.py"}
+    assert comparing == {"steps/cluster/policy/production.py"}

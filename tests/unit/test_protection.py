@@ -9,14 +9,15 @@ import pytest
 from engine_simulation import End, Play, World
 
 from steps import cli
-from steps.declare import StepCommand
-from steps.errors import Refused
-from steps.kube import client, protection
-from steps.kube.declaration import PROTECTED
-from steps.kube.errors import Forbidden
-from steps.kube.workflows import outputs_of, resume_patch, suspended_nodes
-from steps.notify.state import stamp
-from steps.runbook import declarations
+from steps.clients.kube import client
+from steps.clients.kube.errors import Forbidden
+from steps.clients.kube.workflows import outputs_of, resume_patch, suspended_nodes
+from steps.cluster.policy import protection
+from steps.cluster.policy.declaration import PROTECTED
+from steps.core.declare import StepCommand
+from steps.core.errors import Refused
+from steps.core.runbook import declarations
+from steps.runs.notify.state import stamp
 from tiphys.merge_patch import merge
 from workflows.protection import needs_approval
 

@@ -9,12 +9,19 @@ import pytest
 from test_controllers_decisions import CLAIMS, names, stateful
 
 from eventsources.triggerable import INTERNAL_LABEL, MANUAL_ONLY, triggerable
-from steps.binlogs.divergence import MemberComparison
-from steps.errors import BadParameters
-from steps.mysql.gtid import GtidSet
-from steps.mysql.topology import Member, View, majority_topology
-from steps.rebuild_member.plan import ACCEPTABLE, Facts, describe_plan, parse_accepted, refusals, resolve_member
-from steps.rebuild_member.result import stale_rows
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.divergence import MemberComparison
+from steps.cluster.topology import Member, View, majority_topology
+from steps.core.errors import BadParameters
+from steps.runbooks.rebuild_member.plan import (
+    ACCEPTABLE,
+    Facts,
+    describe_plan,
+    parse_accepted,
+    refusals,
+    resolve_member,
+)
+from steps.runbooks.rebuild_member.result import stale_rows
 from tiphys.documentation import runbooks_page
 from tiphys.local.controllers import statefulset_plan
 from workflows import rebuild_member

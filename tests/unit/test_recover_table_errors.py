@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.errors import StepError
-from steps.recover_table.step import redacted_errors
-from steps.restore import load_tables
-from steps.restore.missing import MissingObject
+from steps.backups.loading import tables as load_tables
+from steps.backups.loading.missing import MissingObject
+from steps.core.errors import StepError
+from steps.runbooks.recover_table.step import redacted_errors
 
 
 @pytest.mark.parametrize(

@@ -11,10 +11,10 @@ from pkgutil import resolve_name
 import pytest
 from record_api import function_of
 
-from steps.faults.fault import Fault
-from steps.faults.outage import QuorumLoss
-from steps.faults.registry import DeletePod
-from steps.locks.cluster_lock import ClusterLock
+from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.drills.faults.fault import Fault
+from steps.drills.faults.outage import QuorumLoss
+from steps.drills.faults.registry import DeletePod
 
 ROOT = Path(__file__).parents[2]
 RELEASES = ROOT / "tests/data/api"
@@ -159,9 +159,6 @@ def test_every_old_keyword_warns_and_is_not_a_current_parameter():
 
 def test_warnings_point_at_the_callers_line():
     with pytest.warns(DeprecationWarning) as caught:
-        from steps.drill.felt import Felt  # noqa: F401
-        from steps.drill.measure import Measured  # noqa: F401
-
         assert dataclasses.replace(ClusterLock("run", "crash", ""), before={"a": 1}).before == {"a": 1}
         type("Old", (Fault,), {"lasts": True})
     assert {warning.filename for warning in caught} == {__file__}

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.errors import Temporary
-from steps.mysql.innodbcluster import BINLOGS_LABEL
-from steps.restore import cloning
+from steps.backups.loading import cloning
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.core.errors import Temporary
 
 
 class Namespace:

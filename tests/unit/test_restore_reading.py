@@ -11,19 +11,19 @@ from typing import Any
 import pytest
 import zstandard
 
-from steps.dumps import layout
-from steps.dumps.ddl_reader import create_table, statements, table_shape
-from steps.dumps.layout import InvalidDump
-from steps.dumps.metadata import ChunkFile, read_plan
-from steps.dumps.source import FolderSource
-from steps.errors import Temporary
-from steps.log import Progress
-from steps.mysql.connection import Credentials
-from steps.mysql.topology import Member, Topology, View
-from steps.restore import step as restore
-from steps.restore.chunk_stream import ChunkRows, DamagedChunk, RowBatches
-from steps.restore.load_statements import load_statement
-from steps.restore.objects import _parse_account
+from steps.backups.dumps import layout
+from steps.backups.dumps.ddl_reader import create_table, statements, table_shape
+from steps.backups.dumps.layout import InvalidDump
+from steps.backups.dumps.metadata import ChunkFile, read_plan
+from steps.backups.dumps.source import FolderSource
+from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
+from steps.backups.loading.objects import _parse_account
+from steps.backups.loading.primary import wait_for_primary
+from steps.backups.loading.statements import load_statement
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.topology import Member, Topology, View
+from steps.core.errors import Temporary
+from steps.core.log import Progress
 
 VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 
@@ -241,9 +241,9 @@ def test_wait_for_primary_skips_unreachable_and_read_only_primaries(monkeypatch:
             Topology("demo", 3),
         ]
     )
-    monkeypatch.setattr(restore, "read_topology", lambda *_, **__: next(seen))
-    monkeypatch.setattr(restore, "require_writable", lambda *_: None)
+    monkeypatch.setattr("steps.backups.loading.primary.read_topology", lambda *_, **__: next(seen))
+    monkeypatch.setattr("steps.backups.loading.primary.require_writable", lambda *_: None)
     kube: Any = None
-    assert restore.wait_for_primary(kube, "demo", Credentials("root", "x")) == "127.98.0.9"
+    assert wait_for_primary(kube, "demo", Credentials("root", "x")) == "127.98.0.9"
     with pytest.raises(Temporary, match="no primary that accepts writes"):
-        restore.wait_for_primary(kube, "demo", Credentials("root", "x"), seconds=-1)
+        wait_for_primary(kube, "demo", Credentials("root", "x"), seconds=-1)

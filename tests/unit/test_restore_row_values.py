@@ -2,7 +2,7 @@
 
 import pytest
 
-from steps.restore.row_values import without_row_values
+from steps.backups.loading.row_values import without_row_values
 
 
 @pytest.mark.parametrize(

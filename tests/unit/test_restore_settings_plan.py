@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 from test_restore_reading import VECTOR, FolderSource
 
-from steps.dumps.metadata import read_plan
-from steps.dumps.source_settings import DEFAULTS, Plugin, SourceSettings
-from steps.errors import Refused
-from steps.mysql.innodbcluster import my_cnf
-from steps.restore.settings_plan import new_cluster_settings, settings_to_deploy, startup_conflicts
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source_settings import DEFAULTS, Plugin, SourceSettings
+from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy, startup_conflicts
+from steps.cluster.spec.innodbcluster import my_cnf
+from steps.core.errors import Refused
 
 
 def plan(plugins=None, **variables):

@@ -9,9 +9,9 @@ import click
 import pytest
 
 from eventsources.triggerable import runbook_of
-from steps.deploy_cluster.step import deploy_cluster
-from steps.errors import BadParameters
-from steps.restore.step import restore
+from steps.core.errors import BadParameters
+from steps.runbooks.deploy_cluster.step import deploy_cluster
+from steps.runbooks.restore.step import restore
 from tiphys.rendering import not_honoured
 from workflows.restore import build
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from steps.errors import Incomplete
-from steps.restore import step
-from steps.restore.load import RestoreOutputs
+from steps.backups.loading.load import RestoreOutputs
+from steps.core.errors import Incomplete
+from steps.runbooks.restore import step
 
 MISSING = RestoreOutputs("b", 1, 1.0, 1.0, "", "not-new", "", "sha256", "incomplete", "view shop.totals")
 
@@ -26,15 +26,18 @@ def server_without_a_view(monkeypatch: pytest.MonkeyPatch) -> None:
         "client.connect": SimpleNamespace(cluster=lambda name: {}, find=lambda resource, name: None),
         "Bucket.from_environment": None,
         "request.resolve": resolved,
-        "root_credentials": None,
-        "wait_for_primary": "127.0.0.1",
-        "read_topology": SimpleNamespace(members=(), online=1),
         "restore_from": MISSING,
-        "log_disabled_events": None,
+    }.items():
+        monkeypatch.setattr(f"steps.runbooks.restore.step.{name}", lambda *_, value=value, **__: value)
+    for name, value in {
+        "root_credentials": None,
         "query": [("",)],
         "wait_until_applied": None,
+        "log_disabled_events": None,
+        "wait_for_primary": "127.0.0.1",
+        "read_topology": SimpleNamespace(members=(), online=1),
     }.items():
-        monkeypatch.setattr(f"steps.restore.step.{name}", lambda *_, value=value, **__: value)
+        monkeypatch.setattr(f"steps.backups.loading.primary.{name}", lambda *_, value=value, **__: value)
     monkeypatch.setattr(step.Target, "session", session)
 
 

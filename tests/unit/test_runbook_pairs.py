@@ -13,8 +13,8 @@ import yaml
 from engine_simulation import End, Play, World
 
 from eventsources.triggerable import APPLICATION, BRAKES, INTERNAL_LABEL, LOSSES, triggerable
-from steps.faults.registry import FAULTS
-from steps.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
+from steps.core.runbook import Declaration, Disruption, declarations, lock_owner, priority_of
+from steps.drills.faults.registry import FAULTS
 
 ROOT = Path(__file__).parents[2]
 MANIFESTS = {

@@ -14,7 +14,7 @@ import pytest
 import yaml
 from rich.console import Console
 
-from steps.parameters import CLUSTER_NAME, Parameter
+from steps.core.parameters import CLUSTER_NAME, Parameter
 from tiphys.runs.arguments import parameter_errors
 from tiphys.runs.following import summary, tree
 from tiphys.runs.listing import ABOUT, in_width, purpose, run_rows, table, template_page

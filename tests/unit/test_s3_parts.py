@@ -11,12 +11,12 @@ import pytest
 import zstandard
 from botocore.exceptions import ClientError
 
-from steps.backup.writer import BackupWriter
-from steps.dumps.encryption import Cipher, Key, Keyring
-from steps.dumps.layout import Chunk
-from steps.dumps.row_reader import Block
-from steps.errors import StepError
-from steps.s3.bucket import Bucket, Upload
+from steps.backups.dumping.writer import BackupWriter
+from steps.backups.dumps.layout import Chunk
+from steps.backups.dumps.row_reader import Block
+from steps.backups.encryption import Cipher, Key, Keyring
+from steps.clients.s3.bucket import Bucket, Upload
+from steps.core.errors import StepError
 
 PART = 300_000
 
@@ -92,7 +92,7 @@ def test_the_thousandth_part_is_no_larger_than_the_first(bucket: Bucket) -> None
 
 
 def test_too_many_parts_error_suggests_analyze_table(bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("steps.s3.upload.MAX_PARTS", 3)
+    monkeypatch.setattr("steps.clients.s3.upload.MAX_PARTS", 3)
     send(Upload(bucket, "x"), os.urandom(3 * PART))
     with pytest.raises(StepError, match=r"y exceeds the S3 limit of 3 parts.*ANALYZE TABLE"):
         send(Upload(bucket, "y"), os.urandom(3 * PART + 1))

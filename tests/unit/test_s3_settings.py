@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from steps.errors import BadParameters
-from steps.s3.settings import VARIABLES, Settings
+from steps.clients.s3.settings import VARIABLES, Settings
+from steps.core.errors import BadParameters
 
 PLAIN = {"S3_BUCKET": "tiphys", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "hidden-secret"}
 FILE = "".join(f"[{p}]\naws_access_key_id = {p}-key\naws_secret_access_key = {p}-secret\n" for p in ("default", "prod"))

@@ -21,8 +21,8 @@ from sensors.github import build as build_github
 from sensors.lua import environment, lua_class, script
 from sensors.runbooks import build as build_sensor
 from sensors.runbooks import sensor
-from steps.parameters import CLUSTER_NAME, NAMESPACE_NAME, OBJECT_NAME, Parameter, Text
-from steps.reap.dead_letters import LABEL, matches_run, read
+from steps.core.parameters import CLUSTER_NAME, NAMESPACE_NAME, OBJECT_NAME, Parameter, Text
+from steps.runbooks.reap.dead_letters import LABEL, matches_run, read
 from tiphys.local.events.check import check
 from tiphys.local.events.delivery import Backoff
 from tiphys.local.events.lua import ScriptError, run

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from steps import declare, template_version
 from steps.cli import main
-from steps.template_version import VARIABLE
+from steps.core import declare, template_version
+from steps.core.template_version import VARIABLE
 from tiphys.rendering import built
 from tiphys.runs.log_lines import error_in
 

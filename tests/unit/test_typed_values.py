@@ -11,10 +11,10 @@ import pytest
 from eventsources.triggerable import Runbook
 from sensors.runbooks import sensor
 from steps.cli import main
-from steps.errors import BadParameters
-from steps.mysql.innodbcluster import ClusterRequest, compare, my_cnf, new_cluster, release_of
-from steps.parameters import as_text, describe
-from steps.set_config.settings import parse
+from steps.cluster.spec.innodbcluster import ClusterRequest, compare, my_cnf, new_cluster, release_of
+from steps.core.errors import BadParameters
+from steps.core.parameters import as_text, describe
+from steps.runbooks.set_config.settings import parse
 from tiphys.local.events.triggers import EventRefused, trigger_workflows
 from tiphys.runs.arguments import errors_by_rules
 

@@ -5,9 +5,9 @@ import json
 import click
 import pytest
 
-from steps.mysql.gtid import Gtid, GtidSet
-from steps.undo_transaction.result import Result, Verdict
-from steps.undo_transaction.step import GTIDS, _conclude
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.runbooks.undo_transaction.result import Result, Verdict
+from steps.runbooks.undo_transaction.step import GTIDS, _conclude
 
 GROUP = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 

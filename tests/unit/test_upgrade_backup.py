@@ -4,9 +4,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from steps.dumps.catalog import Backup, Catalog
-from steps.upgrade_cluster.preflight import _backup, parse_request
-from steps.upgrade_cluster.version_path import parse
+from steps.backups.catalog.listing import Backup, Catalog
+from steps.cluster.version_path import parse
+from steps.runbooks.upgrade_cluster.preflight import _backup, parse_request
 
 NOW = datetime(2026, 12, 27, tzinfo=UTC)
 

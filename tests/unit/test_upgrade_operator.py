@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from roles_help import may
 
-from steps.kube.errors import Forbidden
-from steps.upgrade_cluster.operator_version import finding, read_operator
-from steps.upgrade_cluster.version_path import Version
+from steps.clients.kube.errors import Forbidden
+from steps.cluster.operator.version import finding, read_operator
+from steps.cluster.version_path import Version
 
 CLUSTER = {"metadata": {"name": "demo", "annotations": {"mysql.oracle.com/mysql-operator-version": "9.1.0-2.2.2"}}}
 REGISTRY = "container-registry.oracle.com:443/mysql/community-operator"

@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from steps.errors import TimedOut
-from steps.upgrade_cluster.preflight import _previous_version
-from steps.upgrade_cluster.rollback import RollbackNotPossible, _require_rollback_possible, wait_for_operator
-from steps.upgrade_cluster.version_path import Back, Version
+from steps.cluster.version_path import Back, Version
+from steps.core.errors import TimedOut
+from steps.runbooks.upgrade_cluster.preflight import _previous_version
+from steps.runbooks.upgrade_cluster.rollback import RollbackNotPossible, _require_rollback_possible, wait_for_operator
 
 
 def pod(name, version, container="mysql"):

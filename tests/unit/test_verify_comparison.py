@@ -7,17 +7,17 @@ from xml.etree import ElementTree
 import pytest
 from test_verify_verdict import ORDER, judged
 
-from steps.dumps.columns import Column
-from steps.dumps.key_ranges import KeyRange
-from steps.dumps.row_reader import TableSource
-from steps.errors import BadParameters
-from steps.schedules.start_for_clusters import annotated_parameters
-from steps.verify_backup import page
-from steps.verify_backup.checksums import Checksum, TableChecksums
-from steps.verify_backup.differences import describe_rows
-from steps.verify_backup.prepare import check_comparison
-from steps.verify_backup.record import Comparison, Difference, ReplayResult, dump_record, parse_record
-from steps.verify_backup.report import publish
+from steps.backups.comparison.checksums import Checksum, TableChecksums
+from steps.backups.dumps.columns import Column
+from steps.backups.dumps.key_ranges import KeyRange
+from steps.backups.dumps.row_reader import TableSource
+from steps.backups.scratch.records import Comparison, Difference, ReplayResult, dump_record, parse_record
+from steps.core.errors import BadParameters
+from steps.runbooks.verify_backup import page
+from steps.runbooks.verify_backup.differences import describe_rows
+from steps.runbooks.verify_backup.prepare import check_comparison
+from steps.runbooks.verify_backup.report import publish
+from steps.runs.schedules.start import annotated_parameters
 from workflows.verify_backup import build
 
 COMPARING = dataclasses.replace(ORDER, binlogs=True, compare="source")

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from steps.errors import BadParameters
-from steps.verify_backup.expectations import mismatch
-from steps.verify_backup.queries import UserQuery, parse_queries
-from steps.verify_backup.record import dump_record, parse_record
+from steps.backups.scratch.records import UserQuery, dump_record, parse_record
+from steps.core.errors import BadParameters
+from steps.runbooks.verify_backup.expectations import mismatch
+from steps.runbooks.verify_backup.queries import parse_queries
 
 SNAPSHOT = datetime(2026, 11, 21, 3, 0, tzinfo=UTC)
 

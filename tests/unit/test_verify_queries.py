@@ -8,9 +8,10 @@ from typing import Any
 
 import pytest
 
-from steps.errors import BadParameters
-from steps.verify_backup.expectations import format_answer, format_expectation, mismatch, parse_duration
-from steps.verify_backup.queries import UserQuery, parse_queries
+from steps.backups.scratch.records import UserQuery
+from steps.core.errors import BadParameters
+from steps.runbooks.verify_backup.expectations import format_answer, format_expectation, mismatch, parse_duration
+from steps.runbooks.verify_backup.queries import parse_queries
 
 SNAPSHOT_TIME = datetime(2026, 11, 21, 3, 0, tzinfo=UTC)
 

@@ -11,24 +11,25 @@ from xml.etree import ElementTree
 
 import pytest
 
-from steps.errors import BadParameters
-from steps.verify_backup import page as verify_page
-from steps.verify_backup.queries import QueryResult, UserQuery
-from steps.verify_backup.record import (
+from steps.backups.scratch.records import (
     Damage,
     DataResult,
     ObjectCounts,
     ObjectsResult,
+    QueryResult,
     ReplayResult,
     RestoreResult,
     ScratchTimes,
     TableResult,
+    UserQuery,
     VerificationRequest,
     dump_record,
     load_record,
 )
-from steps.verify_backup.report import summary
-from steps.verify_backup.verdict import Result, format_bytes, format_duration, judge
+from steps.core.errors import BadParameters
+from steps.runbooks.verify_backup import page as verify_page
+from steps.runbooks.verify_backup.report import summary
+from steps.runbooks.verify_backup.verdict import Result, format_bytes, format_duration, judge
 
 ORDER = VerificationRequest(
     run="verify-1",

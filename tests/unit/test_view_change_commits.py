@@ -4,10 +4,10 @@ from datetime import UTC, datetime
 
 import pytest
 
-from steps.binlogs.divergence import compare
-from steps.binlogs.events import GTID, HEADER, BinlogReader, Event, Transaction
-from steps.binlogs.recent_commits import _commit
-from steps.mysql.gtid import Gtid
+from steps.clients.mysql.binlog.events import GTID, HEADER, BinlogReader, Event, Transaction
+from steps.clients.mysql.binlog.recent_commits import _commit
+from steps.clients.mysql.gtid import Gtid
+from steps.cluster.divergence import compare
 
 VIEW_CHANGE, WRITE_ROWS = 37, 30
 

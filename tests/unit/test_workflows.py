@@ -10,8 +10,8 @@ from typing import Any
 import click
 import pytest
 
-from steps.cli import COMMANDS
-from steps.declare import StepCommand
+from steps.core.declare import StepCommand
+from steps.core.registry import COMMANDS
 from tiphys.rendering import built as rendered_manifests
 from tiphys.rendering import not_honoured
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 
-from steps.binlogs.rows import JSON
+from steps.clients.mysql.binlog.rows import JSON
 from tiphys.binlogs import scalars
 from tiphys.binlogs import table_layout as types
 from tiphys.binlogs.charsets import BINARY, collation_names, decode_text

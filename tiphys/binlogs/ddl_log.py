@@ -7,16 +7,16 @@ from contextlib import closing
 from itertools import islice
 from typing import NamedTuple
 
-from steps.binlogs.archive import Extent
-from steps.binlogs.bundles import Fetched
-from steps.binlogs.documents import DamagedArchive, Piece
-from steps.binlogs.events import CHUNK_BYTES, QUERY
-from steps.binlogs.payload import plain_events
-from steps.binlogs.piece_file import open_file, open_piece
-from steps.binlogs.prefetch import fetch_pieces
-from steps.binlogs.sql.query_event import Query, is_begin, read_query
-from steps.dumps.encryption import Keyring
-from steps.mysql.gtid import Gtid, GtidSet
+from steps.backups.binlogs.archive.bundles import Fetched
+from steps.backups.binlogs.archive.documents import DamagedArchive, Piece
+from steps.backups.binlogs.archive.layout import Extent
+from steps.backups.binlogs.archive.piece_file import open_file, open_piece
+from steps.backups.binlogs.archive.prefetch import fetch_pieces
+from steps.backups.binlogs.statements.query_event import Query, is_begin, read_query
+from steps.backups.encryption import Keyring
+from steps.clients.mysql.binlog.events import CHUNK_BYTES, QUERY
+from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.gtid import Gtid, GtidSet
 
 _VERBS = (b"alter", b"create", b"drop", b"rename")
 _MAX_PIECES_AHEAD = 256

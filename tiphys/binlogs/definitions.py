@@ -14,18 +14,18 @@ from functools import cached_property
 from itertools import pairwise
 from typing import NamedTuple
 
-from steps.binlogs.spans import belongs_to, gtids_of
-from steps.binlogs.sql.definition import Definition, alter_definition, create_definition
-from steps.binlogs.sql.statement import Statement, parse
-from steps.binlogs.sql.tokens import Name
-from steps.dumps import ddl_reader
-from steps.dumps.catalog import Backup, finished_backups
-from steps.dumps.encryption import Keyring
-from steps.dumps.layout import backup_prefix
-from steps.dumps.metadata import read_plan
-from steps.dumps.source import S3Source
-from steps.errors import BadParameters, StepError
-from steps.mysql.gtid import GtidSet
+from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
+from steps.backups.binlogs.statements.definition import Definition, alter_definition, create_definition
+from steps.backups.binlogs.statements.statement import Statement, parse
+from steps.backups.catalog.listing import Backup, finished_backups
+from steps.backups.dumps import ddl_reader
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import S3Source
+from steps.backups.encryption import Keyring
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.tokens import Name
+from steps.core.errors import BadParameters, StepError
 from tiphys.binlogs.ddl_log import Ddl, DdlLog, Place
 from tiphys.binlogs.live import LiveServer
 from tiphys.binlogs.table_layout import Layout, named_layout

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import click
 
-from steps.dumps.name_pattern import NamePattern, suggestion
+from steps.clients.mysql.name_pattern import NamePattern, suggestion
 from tiphys.binlogs.summary import Change
 
 ROW_KINDS = ("insert", "update", "delete")

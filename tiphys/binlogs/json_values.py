@@ -8,7 +8,7 @@ import struct
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from steps.binlogs.events import packed_integer
+from steps.clients.mysql.binlog.events import packed_integer
 from tiphys.binlogs.scalars import datetime_text, decimal_text, time_text
 
 _LITERAL, _STRING = 4, 12

@@ -10,8 +10,8 @@ from contextlib import suppress
 from datetime import UTC
 from decimal import Decimal, InvalidOperation
 
-from steps.binlogs.row_images import Row
-from steps.binlogs.times import InvalidTime, parse_timestamp
+from steps.clients.mysql.binlog.row_images import Row
+from steps.core.parameters.times import InvalidTime, parse_timestamp
 from tiphys.binlogs import table_layout as types
 from tiphys.binlogs.cells import binary_string, decode
 from tiphys.binlogs.charsets import BINARY, collation_names

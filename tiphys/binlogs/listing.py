@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from steps.binlogs.documents import iso
-from steps.binlogs.rows import ROW_EVENTS
-from steps.dumps.name_pattern import suggestion
-from steps.report.text import counted
+from steps.backups.binlogs.archive.documents import iso
+from steps.clients.mysql.binlog.rows import ROW_EVENTS
+from steps.clients.mysql.name_pattern import suggestion
+from steps.core.report.text import counted
 from tiphys.binlogs.shortlist import Omitted, Shortlist
 from tiphys.binlogs.summary import Change, Summary
 from tiphys.binlogs.text import COLUMNS, quoted_lines, wrap

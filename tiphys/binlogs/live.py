@@ -7,12 +7,13 @@ from typing import cast
 
 import click
 
-from steps.binlogs.archive import Archive, Extent
-from steps.binlogs.sql.tokens import Name
-from steps.kube.client import Kube
-from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
-from steps.mysql.gtid import GtidSet
-from steps.polling import poll
+from steps.backups.binlogs.archive.layout import Archive, Extent
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.tokens import Name
+from steps.cluster.credentials import root_credentials
+from steps.core.polling import poll
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound
 

@@ -13,14 +13,14 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from steps.binlogs.archive import Archive, Extent, archives_of
-from steps.binlogs.bundles import Fetched
-from steps.binlogs.documents import FOLDER, DamagedArchive, Piece, iso
-from steps.binlogs.piece_file import open_file, open_piece
-from steps.binlogs.prefetch import fetch_pieces
-from steps.dumps.encryption import SECRET, VARIABLES, Keyring
-from steps.mysql.gtid import Gtid
-from steps.s3.bucket import Bucket
+from steps.backups.binlogs.archive.bundles import Fetched
+from steps.backups.binlogs.archive.documents import FOLDER, DamagedArchive, Piece, iso
+from steps.backups.binlogs.archive.layout import Archive, Extent, archives_of
+from steps.backups.binlogs.archive.piece_file import open_file, open_piece
+from steps.backups.binlogs.archive.prefetch import fetch_pieces
+from steps.backups.encryption import SECRET, VARIABLES, Keyring
+from steps.clients.mysql.gtid import Gtid
+from steps.clients.s3.bucket import Bucket
 from tiphys.binlogs.ddl_log import DdlLog, Place
 from tiphys.binlogs.definitions import Definitions
 from tiphys.binlogs.filters import ROW_KINDS

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from steps.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
 from tiphys.binlogs.filters import ROW_KINDS
 from tiphys.binlogs.summary import Summary
 from tiphys.binlogs.text import COLUMNS, wrap

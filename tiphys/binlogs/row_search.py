@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from steps.binlogs.events import Event
-from steps.binlogs.row_images import Image, Row, read_rows
-from steps.binlogs.rows import ROW_EVENTS, TABLE_ID, TableMap
-from steps.binlogs.sql.tokens import Name
+from steps.clients.mysql.binlog.events import Event
+from steps.clients.mysql.binlog.row_images import Image, Row, read_rows
+from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TableMap
+from steps.clients.mysql.tokens import Name
 from tiphys.binlogs.cells import Bare, Value, decode
 from tiphys.binlogs.ddl_log import Place
 from tiphys.binlogs.filters import ChangeFilter

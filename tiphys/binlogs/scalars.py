@@ -6,7 +6,7 @@ import struct
 from contextlib import suppress
 from datetime import timedelta
 
-from steps.binlogs.events import EPOCH
+from steps.core.timestamps import EPOCH
 
 UTC_SUFFIX = "+00:00"
 _SHAPES = ("POINT", "LINESTRING", "POLYGON", "MULTIPOINT", "MULTILINESTRING", "MULTIPOLYGON", "GEOMETRYCOLLECTION")

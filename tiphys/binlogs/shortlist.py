@@ -19,8 +19,8 @@ from datetime import datetime
 from itertools import chain, zip_longest
 from typing import NamedTuple, TypeVar
 
+from steps.clients.mysql.tokens import Name
 from tiphys.binlogs.filters import ChangeFilter
-from tiphys.binlogs.statements import Name
 from tiphys.binlogs.summary import Change, Summary
 
 _MOST_HARMFUL_FIRST = ("drop", "truncate", "delete", "update", "alter", "rename")

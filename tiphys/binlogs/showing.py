@@ -7,9 +7,9 @@ from typing import Any
 
 from rich.cells import cell_len, chop_cells
 
-from steps.binlogs.documents import iso
-from steps.binlogs.sql.tokens import Name
-from steps.report.text import counted
+from steps.backups.binlogs.archive.documents import iso
+from steps.clients.mysql.tokens import Name
+from steps.core.report.text import counted
 from tiphys.binlogs.cells import Bare, Value
 from tiphys.binlogs.listing import change_lines, transaction_values
 from tiphys.binlogs.row_search import RowSearch, ShownRow

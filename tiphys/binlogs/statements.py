@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from steps.binlogs.sql.statement import parse
-from steps.binlogs.sql.tokens import Name
+from steps.backups.binlogs.statements.statement import parse
+from steps.clients.mysql.tokens import Name
 
 __all__ = ["Name", "classify", "damaged_tables", "holds_credentials", "without_credentials", "without_hashes"]
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from steps.binlogs.archive import Extent
-from steps.binlogs.documents import Gap, iso
-from steps.binlogs.spans import Span, recoverable_spans, span_of
-from steps.dumps.catalog import Backup, Catalog
-from steps.s3.bucket import Bucket
+from steps.backups.binlogs.archive.documents import Gap, iso
+from steps.backups.binlogs.archive.layout import Extent
+from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
+from steps.backups.catalog.listing import Backup, Catalog
+from steps.clients.s3.bucket import Bucket
 from tiphys.binlogs.reading import read_extents
 from tiphys.binlogs.text import wrap
 from tiphys.runs.backups import age

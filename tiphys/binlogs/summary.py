@@ -7,13 +7,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple, Protocol
 
-from steps.binlogs.events import HEADER, QUERY, BinlogReader, Event, Transaction, packed_integer
-from steps.binlogs.payload import plain_events
-from steps.binlogs.row_images import read_rows
-from steps.binlogs.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, count_rows, read_table_map
-from steps.binlogs.sql.query_event import read_query
-from steps.mysql.gtid import Gtid
-from tiphys.binlogs.statements import REDACTED, Name, classify, damaged_tables, holds_credentials, without_credentials
+from steps.backups.binlogs.statements.query_event import read_query
+from steps.clients.mysql.binlog.events import HEADER, QUERY, BinlogReader, Event, Transaction, packed_integer
+from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.binlog.row_images import read_rows
+from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, count_rows, read_table_map
+from steps.clients.mysql.gtid import Gtid
+from steps.clients.mysql.tokens import Name
+from tiphys.binlogs.statements import REDACTED, classify, damaged_tables, holds_credentials, without_credentials
 
 STATEMENT_CHARACTERS = 8192
 _ROWS_QUERY, _FIRST_V2_EVENT = 29, 30

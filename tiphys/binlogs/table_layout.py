@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from steps.binlogs.events import packed_integer
-from steps.binlogs.rows import TABLE_ID, TableMap
-from steps.binlogs.sql.columns import Column
-from steps.binlogs.sql.definition import Definition
+from steps.backups.binlogs.statements.columns import Column
+from steps.backups.binlogs.statements.definition import Definition
+from steps.clients.mysql.binlog.events import packed_integer
+from steps.clients.mysql.binlog.rows import TABLE_ID, TableMap
 from tiphys.binlogs.charsets import BINARY, decode_text
 
 INTEGERS = frozenset({1, 2, 3, 8, 9})

@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 
 import click
 
-from steps.binlogs.values import parse_moment
-from steps.errors import BadParameters
+from steps.backups.binlogs.values import parse_moment
+from steps.core.errors import BadParameters
 
 DEFAULT_WINDOW = "5m"
 _UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days", "w": "weeks"}

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from importlib.metadata import version
 from typing import Any
 
-from steps.notify.settings import NOTIFY_SECRET
+from steps.runs.notify.settings import NOTIFY_SECRET
 from tiphys.chart import schema
 from tiphys.install import images, kustomize, parts, shared_bus
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from steps.kube import declaration
+from steps.cluster.policy import declaration
 from tiphys.install.pod_values import REMOVE, SIZES
 
 Object = dict[str, Any]

@@ -12,10 +12,10 @@ from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError
 
 if TYPE_CHECKING:
-    from steps.binlogs.spans import Span
-    from steps.dumps.catalog import Backup, Catalog
-    from steps.prune_backups.retention import Decision
-    from steps.s3.bucket import Bucket
+    from steps.backups.binlogs.archive.spans import Span
+    from steps.backups.catalog.listing import Backup, Catalog
+    from steps.clients.s3.bucket import Bucket
+    from steps.runbooks.prune_backups.retention import Decision
 
 _output = click.option(
     "-o",
@@ -42,7 +42,7 @@ def backups() -> None:
 @cluster_options
 def list_backups(cluster: Cluster, only: str | None, output: str, endpoint: str | None) -> None:
     """List all backups, newest first, including unfinished ones."""
-    from steps.dumps.catalog import BACKUP_NAME, read_catalog
+    from steps.backups.catalog.listing import BACKUP_NAME, read_catalog
     from tiphys.binlogs.status import span_text, span_values
     from tiphys.runs.backups import COLUMNS, backup_rows, omitted_lines, unfinished_lines, unreadable_lines, values_of
     from tiphys.runs.listing import table
@@ -115,9 +115,9 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
     The details include when it was taken, its tables, whether it was verified, and which retention rule keeps it. NAME
     can be `latest` if you also pass --cluster.
     """
-    from steps.dumps.catalog import read_catalog
-    from steps.dumps.layout import backup_prefix
-    from steps.dumps.manifest import MANIFEST, Manifest
+    from steps.backups.catalog.listing import read_catalog
+    from steps.backups.catalog.manifest import MANIFEST, Manifest
+    from steps.backups.dumps.layout import backup_prefix
     from tiphys.binlogs.status import span_text, span_values
     from tiphys.runs.backups import page, values_of
     from tiphys.runs.s3 import bucket_of
@@ -149,7 +149,7 @@ def show_backup(cluster: Cluster, name: str, source_cluster: str | None, output:
 
 def _spans(bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
     """Return each backup's point-in-time recovery period. If the binlog archive is unreadable, only print a warning."""
-    from steps.errors import StepError
+    from steps.core.errors import StepError
     from tiphys.binlogs.status import backup_spans
 
     try:
@@ -163,7 +163,7 @@ def _spans(bucket: Bucket, finished: list[Backup]) -> dict[str, Span]:
 
 def _installation(cluster: Cluster) -> str:
     """Return the installation ID that the steps use. A kubeconfig for a proxy has a different CA than the pods."""
-    from steps.kube.installation import fingerprint, installation_id
+    from steps.clients.kube.installation import fingerprint, installation_id
 
     try:
         return fingerprint(cluster.config_map("kube-root-ca.crt")["ca.crt"].encode())
@@ -172,7 +172,7 @@ def _installation(cluster: Cluster) -> str:
 
 
 def _decisions(cluster: Cluster, bucket: Bucket, catalog: Catalog) -> dict[str, Decision]:
-    from steps.dumps.leases import active_leases
+    from steps.backups.catalog.leases import active_leases
     from tiphys.runs.backups import decisions
     from tiphys.runs.declared import clusters_with_declared
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from steps.report.text import counted
+from steps.core.report.text import counted
 from tiphys.binlogs.text import wrap
 from tiphys.binlogs.window import DEFAULT_WINDOW, parse_window
 from tiphys.commands.backups import endpoint_option
@@ -186,8 +186,8 @@ def show_transaction(
     An asterisk marks each column that an update changed. Column names come from the binary log, or from a backup and
     the archived DDL. If they are unknown, the columns are shown as @1, @2 and so on.
     """
-    from steps.binlogs.values import parse_gtids
-    from steps.errors import BadParameters
+    from steps.backups.binlogs.values import parse_gtids
+    from steps.core.errors import BadParameters
     from tiphys.binlogs.live import LiveServer
     from tiphys.binlogs.reading import ArchiveReader
     from tiphys.binlogs.remedies import remedies
@@ -223,7 +223,7 @@ def show_status(cluster: Cluster, name: str | None, as_json: bool, endpoint: str
     If a cluster is deleted and recreated with the same name, its archive starts a new binlog history. The newest
     history is shown first.
     """
-    from steps.dumps.catalog import read_catalog
+    from steps.backups.catalog.listing import read_catalog
     from tiphys.binlogs.reading import HOW_TO_ARCHIVE, archived_clusters, no_archive, read_extents
     from tiphys.binlogs.status import history_lines, history_values
     from tiphys.runs.s3 import bucket_of

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from steps.load_sample_data.data import MIN_ROWS
+from steps.runbooks.load_sample_data.data import MIN_ROWS
 from tiphys.commands.platform import memory_warning
 from tiphys.demo.output import print_next_steps, print_result, say, stage
 from tiphys.demo.runs import Runs

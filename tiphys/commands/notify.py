@@ -26,9 +26,9 @@ def test(cluster: Cluster, timeout: float) -> None:
     The message is sent from a pod in the cluster with the Secret tiphys-notify, as real messages are. The command
     prints one line per destination, and exits with 1 if one of them failed.
     """
-    from steps.kube.workflows import instance_labels, is_over, outputs_of, phase_of
-    from steps.notify.run import TEST_TEMPLATE, TRIGGER_LABEL, Run
-    from steps.polling import poll
+    from steps.clients.kube.workflows import instance_labels, is_over, outputs_of, phase_of
+    from steps.core.polling import poll
+    from steps.runs.notify.run import TEST_TEMPLATE, TRIGGER_LABEL, Run
     from tiphys.runs.arguments import workflow
     from tiphys.runs.errors import ToolError
 

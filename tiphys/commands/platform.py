@@ -14,7 +14,7 @@ from pathlib import Path
 
 import click
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.process.pace import PACES
 from tiphys.local.process.settings import Settings, default_home
 

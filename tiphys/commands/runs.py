@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from steps.kube.workflows import instance_labels
-from steps.polling import poll
+from steps.clients.kube.workflows import instance_labels
+from steps.core.polling import poll
 from tiphys.runs.api import Cluster, Object, address, is_internal
 from tiphys.runs.arguments import declared, errors_by_rules, scheduled, workflow
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 from tiphys.runs.nodes import phase_of
 
 if TYPE_CHECKING:
-    from steps.parameters import Parameter
+    from steps.core.parameters import Parameter
 
 TOKEN_SECRET = "tiphys-webhook"
 KEY = re.compile(r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?")

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
 
-from steps.kube.client import Object
-from steps.kube.connection import NoAnswer, read_body
-from steps.polling import poll
+from steps.clients.kube.client import Object
+from steps.clients.kube.connection import NoAnswer, read_body
+from steps.core.polling import poll
 from tiphys.local.containers.helper import PATIENCE_SECONDS, PodsKube, connect
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from urllib3.exceptions import HTTPError
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.platform.access import WEBHOOK_KEY, WEBHOOK_SECRET
 from tiphys.local.process.settings import Settings
 from tiphys.runs.api import Address, Cluster, Object

@@ -9,13 +9,13 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from typing import Any, Generic, TypeVar
 
-from steps.binlogs.documents import FOLDER as BINLOGS
-from steps.dumps.catalog import VERIFICATIONS
-from steps.dumps.layout import FOLDER
-from steps.errors import StepError
-from steps.s3.bucket import Bucket
-from steps.s3.retry import ObjectUnreadable
-from steps.s3.settings import Settings
+from steps.backups.binlogs.archive.documents import FOLDER as BINLOGS
+from steps.backups.catalog.listing import VERIFICATIONS
+from steps.backups.dumps.layout import FOLDER
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectUnreadable
+from steps.clients.s3.settings import Settings
+from steps.core.errors import StepError
 from tiphys.fleet.stored import HISTORY, Manifests
 from tiphys.runs.errors import ToolError
 from tiphys.runs.s3 import open_bucket

@@ -6,9 +6,9 @@ import copy
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from steps.kube.declared import CONFIG_MAP, Declarations
-from steps.mysql.innodbcluster import SCRATCH_LABEL
-from steps.s3.settings import Settings
+from steps.clients.s3.settings import Settings
+from steps.cluster.policy.declared import CONFIG_MAP, Declarations
+from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
 from tiphys.fleet.runs import SELECTORS
 from tiphys.runs.api import MYSQL, Cluster, Object
 from tiphys.runs.declared import declarations_of

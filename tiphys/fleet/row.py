@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from steps.binlogs.spans import Span
-from steps.health.finding import UNKNOWN
+from steps.backups.binlogs.archive.spans import Span
+from steps.cluster.health.finding import UNKNOWN
 
 MISSING = "missing"
 """Health status of a cluster that is listed in the tiphys-clusters ConfigMap but has no InnoDBCluster."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from steps.dumps.catalog import parse_time
-from steps.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING
+from steps.backups.catalog.listing import parse_time
+from steps.cluster.health.finding import CRITICAL, OK, SEVERITIES, UNKNOWN, WARNING
 from tiphys.fleet.row import Result
 from tiphys.runs.api import Object
 

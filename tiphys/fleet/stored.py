@@ -15,19 +15,28 @@ from concurrent.futures import Executor, Future
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from steps.binlogs.archive import Extent, archives_of
-from steps.binlogs.spans import Span, recoverable_spans, span_of
-from steps.dumps.catalog import BACKUP_NAME, FAIL, PASS, VERIFICATIONS, Backup, parse_backup, parse_time, read_head
-from steps.dumps.layout import FOLDER, InvalidDump
-from steps.dumps.verifications import read_verifications
-from steps.errors import StepError
-from steps.s3.bucket import Bucket, ObjectNotFound
-from steps.s3.inventory import CONCURRENCY, list_objects
-from steps.s3.retry import ObjectUnreadable
+from steps.backups.binlogs.archive.layout import Extent, archives_of
+from steps.backups.binlogs.archive.spans import Span, recoverable_spans, span_of
+from steps.backups.catalog.listing import (
+    BACKUP_NAME,
+    FAIL,
+    PASS,
+    VERIFICATIONS,
+    Backup,
+    parse_backup,
+    parse_time,
+    read_head,
+)
+from steps.backups.catalog.verifications import read_verifications
+from steps.backups.dumps.layout import FOLDER, InvalidDump
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.inventory import CONCURRENCY, list_objects
+from steps.clients.s3.retry import ObjectUnreadable
+from steps.core.errors import StepError
 from tiphys.fleet.row import Result
 
 HISTORY = "history"
-"""S3 folder of the drill history. The value is copied from `steps.game_day.history`, which is slow to import."""
+"""S3 folder of the drill history. It is copied from `steps.runbooks.game_day.history`, which is slow to import."""
 
 
 class Manifests:

@@ -8,11 +8,11 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from steps.dumps.catalog import parse_time
-from steps.errors import StepError
-from steps.health.declared import judge_declaration
-from steps.health.finding import OK, UNKNOWN
-from steps.kube.declared import CONFIG_MAP
+from steps.backups.catalog.listing import parse_time
+from steps.cluster.health.declared import judge_declaration
+from steps.cluster.health.finding import OK, UNKNOWN
+from steps.cluster.policy.declared import CONFIG_MAP
+from steps.core.errors import StepError
 from tiphys.fleet.buckets import Buckets
 from tiphys.fleet.namespaces import Namespace, find_namespaces, list_clusters, read_namespace
 from tiphys.fleet.row import DETAILS, MISSING, Result, Row

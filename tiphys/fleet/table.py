@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from textwrap import wrap
 
-from steps.health.finding import UNKNOWN, first
+from steps.cluster.health.finding import UNKNOWN, first
 from tiphys.fleet.row import Result, Row
 from tiphys.runs.backups import age
 

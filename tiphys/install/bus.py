@@ -11,8 +11,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from steps import polling
-from steps.health.storage import quantity
+from steps.cluster.health.storage import quantity
+from steps.core import polling
 from tiphys.install import applyset, existing, remove
 from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import Plan

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from steps.alerts import rules
-from steps.alerts.mapping import MAPPING, parse_settings
+from steps.runbooks.dispatch_alerts import rules
+from steps.runbooks.dispatch_alerts.mapping import MAPPING, parse_settings
 from tiphys.install.findings import OK, WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
-from steps.kube.kubectl import kubectl
-from steps.mysql.innodbcluster import BINLOGS_LABEL
-from steps.report.text import join_names
+from steps.clients.kube.kubectl import kubectl
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.core.report.text import join_names
 from tiphys.install import argo_config, instance
 from tiphys.install.argo_config import ArgoConfig
 from tiphys.install.findings import ERROR, OK, WARNING, Finding

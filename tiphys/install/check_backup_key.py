@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from steps.dumps.encryption import SECRET
-from steps.mysql.innodbcluster import BACKUPS_LABEL
+from steps.backups.encryption import SECRET
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL
 from tiphys.install.findings import ERROR, OK, Finding
 from tiphys.install.kube import Kube, Object
 from tiphys.runs.declared import clusters_with_declared

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from steps.kube.kubectl import kubectl
+from steps.clients.kube.kubectl import kubectl
 from tiphys.install import applyset, existing, upstream
 from tiphys.install.bus import restart_commands
 from tiphys.install.check_controllers import Controllers

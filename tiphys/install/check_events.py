@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from steps.kube.pods import name_of
+from steps.clients.kube.pods import name_of
 from tiphys.install.findings import WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from steps.notify import senders, settings, state
+from steps.runs.notify import senders, settings, state
 from tiphys.install.findings import OK, WARNING, Finding
 from tiphys.install.kube import Kube
 from tiphys.runs.errors import Forbidden, NotFound

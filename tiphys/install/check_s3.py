@@ -6,12 +6,12 @@ from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-from steps.dumps.layout import FOLDER
-from steps.errors import BadParameters, StepError
-from steps.kube.kubectl import FIELD_MANAGER_OPTION
-from steps.s3.bucket import Bucket
-from steps.s3.retry import ObjectUnreadable, is_denied, translate_errors
-from steps.s3.settings import CONFIG_MAP, SECRET, Settings
+from steps.backups.dumps.layout import FOLDER
+from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectUnreadable, is_denied, translate_errors
+from steps.clients.s3.settings import CONFIG_MAP, SECRET, Settings
+from steps.core.errors import BadParameters, StepError
 from tiphys.install.credentials import S3
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube, Object

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from importlib.metadata import version
 from typing import Any
 
-from steps.polling import poll
-from steps.template_version import VARIABLE
+from steps.core.polling import poll
+from steps.core.template_version import VARIABLE
 from tiphys.install import existing, images, upstream
 from tiphys.install.findings import ERROR, OK, WARNING, Finding
 from tiphys.install.kube import Kube

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
-from steps.errors import BadParameters
-from steps.s3.settings import SECRET as S3_SECRET
-from steps.s3.settings import Settings
+from steps.clients.s3.settings import SECRET as S3_SECRET
+from steps.clients.s3.settings import Settings
+from steps.core.errors import BadParameters
 from tiphys.install import applyset, artifacts
 from tiphys.install.kube import Kube, display_name
 from tiphys.install.plan import GIVEN

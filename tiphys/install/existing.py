@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from steps.s3.settings import CONFIG_MAP as SETTINGS
+from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
 from tiphys.install import applyset, artifacts, instance, node_permissions, ownership
 from tiphys.install.kube import Kube, UnknownKind
 from tiphys.runs.errors import Forbidden, NotFound

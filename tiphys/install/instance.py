@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from steps.kube.workflows import INSTANCE_LABEL, instance_labels
+from steps.clients.kube.workflows import INSTANCE_LABEL, instance_labels
 from tiphys.install.kube import Kube, UnknownKind
 from tiphys.runs.errors import Forbidden, NotFound, ToolError
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from steps.alerts.targets import INCIDENTS_LABEL
-from steps.kube.declared import CONFIG_MAP as DECLARED
-from steps.kube.kubectl import FIELD_MANAGER_OPTION
-from steps.mysql.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
+from steps.clients.kube.kubectl import FIELD_MANAGER_OPTION
+from steps.cluster.policy.declared import CONFIG_MAP as DECLARED
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL, DRILLS_LABEL, GAME_DAY_LABEL, SCRATCH_LABEL
+from steps.runs.incidents.targets import INCIDENTS_LABEL
 from tiphys.install import credentials, node_permissions
 from tiphys.install.kube import Kube
 from tiphys.install.pack import GITHUB, TLS, InstallOptions

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 
-from steps.s3.settings import CONFIG_MAP as SETTINGS
+from steps.clients.s3.settings import CONFIG_MAP as SETTINGS
 from tiphys.install import applyset, node_permissions, ownership
 from tiphys.install.kube import MANAGER, Kube, display_name
 from tiphys.runs.errors import Conflict, Forbidden, NotFound, ToolError

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from steps.polling import now, poll
+from steps.core.polling import now, poll
 from tiphys.install.check_cluster import unready
 from tiphys.install.kube import Kube, display_name
 from tiphys.runs.errors import Forbidden

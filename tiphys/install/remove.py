@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
-from steps import polling
-from steps.report.text import join_names
+from steps.core import polling
+from steps.core.report.text import join_names
 from tiphys.install import applyset, existing, node_permissions, order, ownership
 from tiphys.install.kube import Kube, UnknownKind, display_name
 from tiphys.install.plan import THREADS, members

@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from steps.mysql.source_spec import lookup
+from steps.cluster.spec.source import lookup
 from tiphys.install import applyset, artifacts, credentials, existing
 from tiphys.install.kube import MANAGER, Kube
 from tiphys.rendering import as_yaml

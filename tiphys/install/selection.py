@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from steps.s3.settings import SECRET
+from steps.clients.s3.settings import SECRET
 from tiphys.install import applyset, artifacts, credentials, existing, images, instance, node_permissions, ownership
 from tiphys.install.existing import Existing
 from tiphys.install.kube import Kube

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from steps.health.backup_limit import BACKUP_DUE_HOURS
+from steps.backups.status.max_age import BACKUP_DUE_HOURS
 from tiphys.monitoring.checks import existing, last_check, missing_backups, reported, stale_backups
 from tiphys.monitoring.queries import KEPT, by_namespace, latest, most, schedule_age, series, with_cluster
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from steps.check_cluster.cluster_metrics import NO_BACKUP
-from steps.health.backup_limit import BACKUP_DUE_HOURS
+from steps.backups.status.max_age import BACKUP_DUE_HOURS
+from steps.runs.inspection.cluster_metrics import NO_BACKUP
 from tiphys.monitoring.queries import CLUSTER, KEPT, by_namespace, latest, most, series, with_cluster
 
 RECENT = "1d"

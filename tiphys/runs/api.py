@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from steps.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
+from steps.clients.kube.connection import READ_SECONDS, Connection, NoAnswer, read_body
 from tiphys.local.process.settings import NAMESPACE, Settings
 from tiphys.runs.errors import Busy, Conflict, Forbidden, NotFound, ToolError, Unreachable
 from tiphys.runs.suggest import nearest

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from steps.runbook import priority_of
+from steps.core.runbook import priority_of
 from tiphys.runs.suggest import did_you_mean
 
 if TYPE_CHECKING:
-    from steps.parameters import Parameter
+    from steps.core.parameters import Parameter
 
 
 def errors_by_rules(template: dict[str, Any], values: dict[str, str], rules: Mapping[str, Parameter]) -> list[str]:

@@ -8,14 +8,14 @@ from datetime import datetime
 from textwrap import wrap
 from typing import Any
 
-from steps.dumps.catalog import Backup, Catalog, UnfinishedBackup, Verification
-from steps.dumps.manifest import Manifest
-from steps.errors import Refused
-from steps.physical.stored import Recording
-from steps.prune_backups.retention import Candidate, Decision, decide
-from steps.prune_backups.step import ownership_of, plan_backups, read_rules
-from steps.s3.bucket import Bucket
-from steps.s3.retry import ObjectUnreadable
+from steps.backups.catalog.listing import Backup, Catalog, UnfinishedBackup, Verification
+from steps.backups.catalog.manifest import Manifest
+from steps.backups.physical.stored import Recording
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import ObjectUnreadable
+from steps.core.errors import Refused
+from steps.runbooks.prune_backups.retention import Candidate, Decision, decide
+from steps.runbooks.prune_backups.step import ownership_of, plan_backups, read_rules
 from tiphys.runs.api import Object
 
 COLUMNS = ("name", "age", "size", "rows", "made by", "verified rto", "kept as")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.kube.declared import CONFIG_MAP, Declarations
+from steps.cluster.policy.declared import CONFIG_MAP, Declarations
 from tiphys.runs.api import Cluster, Object
 from tiphys.runs.errors import NotFound, ToolError
 

@@ -17,8 +17,8 @@ from rich.live import Live
 from rich.text import Text
 from rich.tree import Tree
 
-from steps.kube.failures import NOTIFY
-from steps.polling import poll
+from steps.clients.kube.failures import NOTIFY
+from steps.core.polling import poll
 from tiphys.runs.api import Cluster, Object
 from tiphys.runs.errors import NotFound, ToolError, Unreachable
 from tiphys.runs.log_lines import PROGRESS, StepMessage

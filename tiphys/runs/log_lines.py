@@ -23,8 +23,9 @@ _EXECUTOR = re.compile(r"time=\S+ level=\w+ msg=.* argo=true( .*)?")
 _EXECUTOR_ENDS = "sub-process exited"
 _EXIT_STATUS = re.compile(r"Error: (exit status \d+|signal: .+)")
 
-# Step images newer than 0.1.0 detect and report a template that is too new for them (see `steps.template_version`).
-# The 0.1.0 image prints only a click usage error if the template is too new, so the CLI adds this explanation.
+# Step images newer than 0.1.0 detect and report a template that is too new for them (see
+# `steps.core.template_version`). The 0.1.0 image prints only a click usage error if the template is too new, so the CLI
+# adds this explanation.
 _OUTDATED_IMAGE = (
     "The step image is probably older than the template. Use the image of the Tiphys version that the templates were "
     "installed from. If you mirror the image or override its tag, update the mirror or the tag."

@@ -6,7 +6,7 @@ import math
 import threading
 from collections.abc import Callable
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.runs.api import Cluster, Object
 from tiphys.runs.errors import NotFound, ToolError
 from tiphys.runs.log_lines import without_executor

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from steps.kube import workflows
-from steps.kube.failures import OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
-from steps.kube.workflows import FAILED, nodes_of, outputs_of, supplied_parameters, suspended_nodes
-from steps.kube.workflows import OVER as ENDED
+from steps.clients.kube import workflows
+from steps.clients.kube.failures import OUT_OF_MEMORY, describe, failure_of, failures_of, is_generic
+from steps.clients.kube.workflows import FAILED, nodes_of, outputs_of, supplied_parameters, suspended_nodes
+from steps.clients.kube.workflows import OVER as ENDED
 
 __all__ = ["ENDED", "nodes_of", "outputs_of", "supplied_parameters", "suspended_nodes"]
 

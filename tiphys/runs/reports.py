@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from steps.s3.bucket import Bucket
+from steps.clients.s3.bucket import Bucket
 from tiphys.runs.api import Cluster, Object
 from tiphys.runs.errors import ToolError
 from tiphys.runs.nodes import nodes_of, phase_of

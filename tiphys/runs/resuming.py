@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from steps.errors import BadParameters
-from steps.kube.retry import TRIES, retry_or_raise_conflict
-from steps.kube.workflows import has_not_started, is_over, phase_of, resume_patch
+from steps.clients.kube.retry import TRIES, retry_or_raise_conflict
+from steps.clients.kube.workflows import has_not_started, is_over, phase_of, resume_patch
+from steps.core.errors import BadParameters
 from tiphys.runs.api import Cluster, Object
 from tiphys.runs.errors import Conflict, ToolError
 

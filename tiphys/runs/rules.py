@@ -11,7 +11,7 @@ import re
 from typing import Any
 
 from steps.cli import template_options
-from steps.parameters import Parameter
+from steps.core.parameters import Parameter
 from tiphys.runs.suggest import did_you_mean
 
 

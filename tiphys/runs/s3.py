@@ -10,10 +10,10 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
-from steps.errors import BadParameters, StepError
-from steps.s3.bucket import Bucket
-from steps.s3.retry import translate_errors
-from steps.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.retry import translate_errors
+from steps.clients.s3.settings import CONFIG_MAP, SECRET, VARIABLES, Settings
+from steps.core.errors import BadParameters, StepError
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import NotFound, ToolError
 from tiphys.runs.secret_names import secret_name

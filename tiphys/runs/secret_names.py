@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steps.s3.settings import CONFIG_MAP
+from steps.clients.s3.settings import CONFIG_MAP
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import Forbidden, NotFound
 

@@ -6,7 +6,7 @@ import time
 
 from urllib3.exceptions import HTTPError
 
-from steps.kube.pods import backoff_reason
+from steps.clients.kube.pods import backoff_reason
 from tiphys.runs.api import Cluster, Object
 from tiphys.runs.errors import ToolError, Unreachable
 from tiphys.runs.log_lines import StepMessage, error_in, newest

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
-from steps.reap.dead_letters import LABEL, DeadLetter, matches_run, read
+from steps.runbooks.reap.dead_letters import LABEL, DeadLetter, matches_run, read
 from tiphys.runs.api import ARGO, Cluster
 
 

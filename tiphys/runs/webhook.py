@@ -9,8 +9,8 @@ import urllib.request
 from contextlib import suppress
 from dataclasses import dataclass
 
-from steps.loopback import is_loopback
-from steps.polling import poll
+from steps.clients.loopback import is_loopback
+from steps.core.polling import poll
 from tiphys.install.shared_bus import SENSOR_ROLE, shared_name
 from tiphys.runs.api import Cluster
 from tiphys.runs.errors import Forbidden, NotFound, ToolError

@@ -17,7 +17,7 @@ spec:
           return event.body ~= nil
       transform:
         script: |
-          -- Reduces a payload of Alertmanager or Grafana to the parameters of dispatch-alerts (see steps/alerts/payload.py).
+          -- Reduces a payload of Alertmanager or Grafana to the parameters of dispatch-alerts (see steps/runbooks/dispatch_alerts/payload.py).
           -- The result has no `body` if no alert is firing for a pod, a StatefulSet or a data volume.
 
           -- The value appears twice in the pod's template, which Argo passes in a variable of at most 128 KiB.

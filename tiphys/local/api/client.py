@@ -17,7 +17,7 @@ from typing import Any
 
 import aiohttp
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.api import timestamps
 from tiphys.local.api.access import Access, access
 from tiphys.local.api.errors import (

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.api.s3_client import s3_client

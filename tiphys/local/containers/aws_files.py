@@ -5,8 +5,8 @@ from __future__ import annotations
 import configparser
 from collections.abc import Mapping
 
-from steps.s3.bucket import Bucket
-from steps.s3.settings import Settings
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.settings import Settings
 from tiphys.local.innodbcluster.backup_spec import S3Location
 
 

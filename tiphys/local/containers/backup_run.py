@@ -15,15 +15,15 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from steps.backup.dump import DumpOptions, write_dump
-from steps.backup.snapshot import take_snapshot
-from steps.dumps import server_schema
-from steps.dumps.server_schema import Selection
-from steps.errors import StepError
-from steps.log import set_step
-from steps.mysql.connection import SERVER_PORT, Credentials
-from steps.s3.bucket import Bucket
-from steps.termination import skip_collection_at_exit
+from steps.backups.dumping.dump import DumpOptions, write_dump
+from steps.backups.dumping.snapshot import take_snapshot
+from steps.backups.dumps import server_schema
+from steps.backups.dumps.server_schema import Selection
+from steps.clients.mysql.connection import SERVER_PORT, Credentials
+from steps.clients.s3.bucket import Bucket
+from steps.core.errors import StepError
+from steps.core.log import set_step
+from steps.core.termination import skip_collection_at_exit
 from tiphys.local.api.timestamps import now
 from tiphys.local.containers.aws_files import InvalidAwsFiles, bucket
 from tiphys.local.containers.helper import connect, log_event, options

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from steps.kube.client import Kube, Object
-from steps.kube.connection import CONNECT_SECONDS, Connection
-from steps.kube.errors import Unreachable
-from steps.polling import poll
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.connection import CONNECT_SECONDS, Connection
+from steps.clients.kube.errors import Unreachable
+from steps.core.polling import poll
 from tiphys.local.api.access import Access, access
 from tiphys.local.api.timestamps import now
 from tiphys.local.innodbcluster.names import COMPONENT

@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from steps.dumps import layout
-from steps.dumps.manifest import MANIFEST
-from steps.dumps.source import S3Source, Source, Stream
-from steps.mysql.connection import SERVER_PORT, Credentials
-from steps.polling import poll
-from steps.restore.rows import Target
-from steps.restore.step import restore_from
+from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.dumps import layout
+from steps.backups.dumps.source import S3Source, Source, Stream
+from steps.backups.loading.load import restore_from
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import SERVER_PORT, Credentials
+from steps.core.polling import poll
 from tiphys.local.containers.aws_files import bucket
 from tiphys.local.innodbcluster.accounts import Account, admin_statements, create_local, recovery_statements
 from tiphys.local.innodbcluster.backup_spec import CloneSpec, InitSpec

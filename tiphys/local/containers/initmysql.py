@@ -8,9 +8,9 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from steps.dumps.source_settings import INITIAL
-from steps.mysql.option_file import settings_of
-from steps.termination import skip_collection_at_exit
+from steps.backups.dumps.source_settings import INITIAL
+from steps.clients.mysql.option_file import settings_of
+from steps.core.termination import skip_collection_at_exit
 from tiphys.local.containers.helper import log_event, options
 from tiphys.local.mysql.installation import MySQL
 from tiphys.local.mysql.packages import copy_data

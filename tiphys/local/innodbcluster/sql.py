@@ -8,7 +8,7 @@ from typing import Any
 from mysql.connector.connection import MySQLConnection
 from mysql.connector.errors import Error as SqlError
 
-from steps.mysql.driver import Connection
+from steps.clients.mysql.driver import Connection
 
 __all__ = ["Session", "SqlError"]
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from steps.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet
 from tiphys.local.api.timestamps import parse_time
 from tiphys.local.innodbcluster import names
 from tiphys.local.innodbcluster.metadata import ClusterMetadata

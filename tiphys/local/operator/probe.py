@@ -9,7 +9,7 @@ from functools import partial
 
 from mysql.connector.errors import ReadTimeoutError
 
-from steps.mysql.gtid import GtidSet
+from steps.clients.mysql.gtid import GtidSet
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.metadata import SCHEMA, ClusterMetadata, Instance, RouterInstance
 from tiphys.local.innodbcluster.sql import Session, SqlError

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.innodbcluster.accounts import Account
 from tiphys.local.innodbcluster.sql import Session, SqlError
 from tiphys.local.operator.decide import seeds

@@ -13,8 +13,8 @@ from dataclasses import asdict, dataclass, field
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-from steps.polling import poll
-from steps.report.text import join_names
+from steps.core.polling import poll
+from steps.core.report.text import join_names
 from tiphys.local.process.files import write_whole
 
 STATE_FORMAT = 1

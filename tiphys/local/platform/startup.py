@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import AlreadyExists, ApiError
 from tiphys.local.mysql.packages import MySQL, MySQLUnavailable, data_template, ensure

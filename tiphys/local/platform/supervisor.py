@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import tiphys
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.platform.parts import PARTS, Part
 from tiphys.local.platform.record import PartState, Record, hold, tool_version
 from tiphys.local.platform.shutdown import POD_SECONDS, end_everything

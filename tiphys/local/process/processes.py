@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.process.proc_stat import read_stat
 from tiphys.local.process.settings import PLATFORM_VARIABLE
 

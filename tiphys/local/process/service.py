@@ -19,7 +19,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from steps.termination import skip_collection_at_exit
+from steps.core.termination import skip_collection_at_exit
 from tiphys.local.process.settings import PLATFORM_VARIABLE, default_home
 
 _STANDARD_ATTRIBUTES = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}

@@ -9,7 +9,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.api.client import Kube
 from tiphys.local.api.errors import ApiError
 from tiphys.local.process.service import die_with_parent

@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Literal
 
-from steps.polling import poll
+from steps.core.polling import poll
 from tiphys.local.process.files import write_whole
 from tiphys.local.process.processes import read
 

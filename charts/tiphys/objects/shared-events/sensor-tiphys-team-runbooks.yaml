@@ -439,7 +439,7 @@ spec:
               return "'" .. text .. "'"
             end
 
-            -- Mirrors problem() in steps/parameters/spelling.py.
+            -- Mirrors problem() in steps/core/parameters/spelling.py.
             local function check_form(rule, value)
               local number, unit = value:match("^(%d+%.?%d*) *(.*)$")
               unit = unit or "?"
@@ -555,7 +555,7 @@ spec:
             return reason == nil, reason
         - name: TIPHYS_NORMALIZE
           value: |
-            -- Normalizes the values in an event's body, like steps/parameters/spelling.py. Invalid values are left for the filter
+            -- Normalizes the values in an event's body, like steps/core/parameters/spelling.py. Invalid values are left for the filter
             -- to reject.
             local event, form_of = ...
 

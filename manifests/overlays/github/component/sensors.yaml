@@ -437,7 +437,7 @@ spec:
               return "'" .. text .. "'"
             end
 
-            -- Mirrors problem() in steps/parameters/spelling.py.
+            -- Mirrors problem() in steps/core/parameters/spelling.py.
             local function check_form(rule, value)
               local number, unit = value:match("^(%d+%.?%d*) *(.*)$")
               unit = unit or "?"
@@ -570,7 +570,7 @@ spec:
           value: your-organization/your-repository
         - name: TIPHYS_NORMALIZE
           value: |
-            -- Normalizes the values in an event's body, like steps/parameters/spelling.py. Invalid values are left for the filter
+            -- Normalizes the values in an event's body, like steps/core/parameters/spelling.py. Invalid values are left for the filter
             -- to reject.
             local event, form_of = ...
 

@@ -1,1 +1,0 @@
-"""Starts runbooks for alerts, failed servers and unexpected changes of the primary."""

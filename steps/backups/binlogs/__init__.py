@@ -1,0 +1,1 @@
+"""The binlog archive, and the analysis and replay of its transactions."""

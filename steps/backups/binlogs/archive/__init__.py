@@ -1,0 +1,1 @@
+"""The storage of a binlog archive in S3."""

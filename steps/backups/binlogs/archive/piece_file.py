@@ -1,0 +1,209 @@
+"""Streams the file of a binlog piece to and from S3. The file is a binary log that contains only whole transactions."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import json
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager
+from datetime import datetime
+from typing import IO, cast
+
+import zstandard
+
+from steps.backups.binlogs.archive.documents import DamagedArchive, Piece
+from steps.backups.binlogs.archive.layout import Archive
+from steps.backups.encryption import Cipher, DecryptionError, Keyring, Readable
+from steps.clients.mysql.binlog.events import (
+    CHUNK_BYTES,
+    MAGIC,
+    PAYLOAD,
+    BinlogReader,
+    CorruptBinlog,
+    Event,
+    Transaction,
+    payload_header,
+)
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.clients.s3.bucket import Bucket, ObjectExists, ObjectNotFound, Upload
+from steps.clients.s3.download import ObjectStream
+from steps.clients.s3.retry import ObjectArchived
+from steps.core.errors import StepError
+
+PIECE_BYTES = 8 << 20
+"""Maximum size of the events in a binlog piece. When it is reached, the archiver starts a new piece."""
+
+
+class PieceWriter:
+    """Writes the binlog piece that follows `previous`. `size` is the total size of the events so far, in bytes."""
+
+    def __init__(
+        self, archive: Archive, previous: Piece, format_description: bytes, source: str, keyring: Keyring | None
+    ) -> None:
+        self._archive, self._previous, self._source = archive, previous, source
+        key = archive.new_file_key(previous.number + 1)
+        self._cipher = Cipher.new(keyring, key) if keyring else None
+        self._upload = Upload(archive.bucket, key, self._cipher.sealer if self._cipher else None)
+        self._zstd = zstandard.ZstdCompressor(level=1, write_checksum=True).compressobj()
+        self._buffer = bytearray(MAGIC + format_description)
+        self._commits: dict[Gtid, datetime] = {}
+        self.size = self._largest = 0
+
+    def add(self, transaction: Transaction, events: Iterable[Event]) -> None:
+        """Append a transaction. If this fails, the binlog piece contains a partial transaction and must be aborted."""
+        for event in events:
+            if event.type == PAYLOAD:
+                self._largest = max(self._largest, payload_header(event)[0])
+            self._write(event.data)
+            for chunk in event.rest:
+                self._write(chunk)
+        self._commits[transaction.gtid] = transaction.committed
+        self._largest = max(self._largest, transaction.size)
+        self.size += transaction.size
+
+    def finish(self) -> Piece:
+        """Store a binlog piece's file, then its manifest. Raise ObjectExists if another archiver wrote it first."""
+        try:
+            self._upload.write(self._zstd.compress(self._buffer) + self._zstd.flush())
+            self._upload.finish()
+        except StepError:
+            self.abort()
+            raise
+        gtids, last_commit = GtidSet.of(self._commits), max(self._commits.values())
+        piece = Piece(
+            number=self._previous.number + 1,
+            known=self._previous.known | gtids,
+            newest=max(self._previous.newest, last_commit),
+            gaps=self._previous.gaps,
+            gtids=gtids,
+            first_commit=min(self._commits.values()),
+            last_commit=last_commit,
+            largest=self._largest,
+            source=self._source,
+            file=self._upload.key,
+            size=self._upload.size,
+            sha256=self._upload.sha256,
+        )
+        try:
+            self._archive.append(piece, self._cipher)
+        except ObjectExists:
+            self._archive.bucket.delete(piece.file)
+            raise
+        return piece
+
+    def abort(self) -> None:
+        """Discard the uploaded parts."""
+        self._upload.abort()
+
+    def _write(self, data: bytes) -> None:
+        self._buffer += data
+        if len(self._buffer) >= CHUNK_BYTES:
+            self._upload.write(self._zstd.compress(self._buffer))
+            self._buffer.clear()
+
+
+def cipher_of(piece: Piece, keyring: Keyring | None) -> Cipher | None:
+    """Return the cipher that decrypts a binlog piece, or None if the piece is not encrypted.
+
+    Raises:
+        StepError: The key is not in the keyring, or the manifest was modified.
+    """
+    if not piece.stored.get("encryption"):
+        return None
+    cipher = Cipher.of(piece.stored, keyring)
+    cipher.open_manifest(json.dumps(piece.stored).encode())
+    return cipher
+
+
+def download(bucket: Bucket, piece: Piece) -> bytes:
+    """Return the stored bytes of a binlog piece's file, for use as `content` in `open_file` and `open_piece`.
+
+    Raises:
+        DamagedArchive: The file is missing or does not match its manifest.
+    """
+    with _reporting_damage(piece), closing(_CheckedFile(bucket, piece)) as stored:
+        content = b""
+        while len(content) <= piece.size and (part := stored.read(piece.size + 1)):
+            content += part
+        return content
+
+
+@contextmanager
+def open_file(
+    bucket: Bucket, piece: Piece, keyring: Keyring | None, content: bytes | None = None
+) -> Iterator[IO[bytes]]:
+    """Open a binlog piece as a binary log file that `mysqlbinlog` can read. It is streamed unless `content` is given.
+
+    Raises:
+        DamagedArchive: The file is missing or does not match its manifest.
+    """
+    with _reporting_damage(piece):
+        cipher = cipher_of(piece, keyring)
+        if content is not None and hashlib.sha256(content).hexdigest() != piece.sha256:
+            raise CorruptBinlog("its SHA-256 does not match its manifest")
+        with closing(_CheckedFile(bucket, piece)) if content is None else io.BytesIO(content) as stored:
+            compressed: Readable = cipher.open(piece.file, stored) if cipher else stored
+            plain = zstandard.ZstdDecompressor().stream_reader(cast(IO[bytes], compressed))
+            yield io.BufferedReader(cast(io.RawIOBase, plain), CHUNK_BYTES)
+
+
+@contextmanager
+def open_piece(
+    bucket: Bucket, piece: Piece, keyring: Keyring | None, content: bytes | None = None
+) -> Iterator[BinlogReader]:
+    """Open a reader for a binlog piece's transactions. Opening and reading raise the same errors as `open_file`."""
+    with open_file(bucket, piece, keyring, content) as file:
+        file.read(len(MAGIC))
+        yield _PieceReader(piece, file.read)
+
+
+@contextmanager
+def _reporting_damage(piece: Piece) -> Iterator[None]:
+    try:
+        yield
+    except (CorruptBinlog, DecryptionError, ObjectNotFound, zstandard.ZstdError) as error:
+        raise DamagedArchive(
+            f"The archived binlog {piece.file} with {piece.gtids} is damaged: {str(error).rstrip('.')}. Restore it "
+            "from a copy of the bucket, or choose an earlier target or a later backup."
+        ) from error
+    except ObjectArchived as error:
+        raise DamagedArchive(str(error)) from error
+
+
+class _PieceReader(BinlogReader):
+    """A binlog reader that raises DamagedArchive for corrupt data.
+
+    It converts the errors itself, because it may be iterated outside the `with` block that opened it.
+    """
+
+    def __init__(self, piece: Piece, read: Callable[[int], bytes]) -> None:
+        super().__init__(read)
+        self._piece = piece
+
+    def __iter__(self) -> Iterator[Transaction | Event]:
+        with _reporting_damage(self._piece):
+            yield from super().__iter__()
+
+    def _events(self, first: Event, left: int) -> Iterator[Event]:
+        with _reporting_damage(self._piece):
+            yield from super()._events(first, left)
+
+    def _rest(self, data: bytes, length: int) -> Iterator[bytes]:
+        with _reporting_damage(self._piece):
+            yield from super()._rest(data, length)
+
+
+class _CheckedFile(ObjectStream):
+    """A stream of a binlog piece's file that verifies the SHA-256 before it returns the last bytes."""
+
+    def __init__(self, bucket: Bucket, piece: Piece) -> None:
+        super().__init__(bucket, piece.file)
+        self._expected, self._sha256 = piece.sha256, hashlib.sha256()
+
+    def read(self, size: int, /) -> bytes:
+        data = super().read(size)
+        self._sha256.update(data)
+        if self.offset == self.size and self._sha256.hexdigest() != self._expected:
+            raise CorruptBinlog("its SHA-256 does not match its manifest")
+        return data

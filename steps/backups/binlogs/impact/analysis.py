@@ -1,0 +1,159 @@
+"""Reads the transactions of a recovery plan before the replay, and builds the replay script."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import dataclass, field
+
+from steps.backups.binlogs.archive.documents import DamagedArchive
+from steps.backups.binlogs.archive.prefetch import open_pieces
+from steps.backups.binlogs.impact.baseline import Missing, load_baseline
+from steps.backups.binlogs.impact.catalog import Catalog, Hints, Step
+from steps.backups.binlogs.impact.partial import Dependencies, narrowed
+from steps.backups.binlogs.impact.row_changes import Route, RowChanges
+from steps.backups.binlogs.impact.script import Cause, Conflict, Position, Script
+from steps.backups.binlogs.impact.statements import Statements
+from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.statements.query_event import is_begin, read_query
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import RestorePlan, read_plan
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.encryption import Keyring
+from steps.clients.mysql.binlog.events import QUERY, BinlogReader, Transaction
+from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, read_table_map
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.clients.mysql.tokens import Name
+from steps.core.log import progress
+
+
+@dataclass(frozen=True, kw_only=True)
+class Copy:
+    """The properties of the target cluster that the analysis needs.
+
+    Attributes:
+        administrator: The root account, which archived statements must not change.
+        invisible_key: Whether the restore added an invisible primary key to tables without a key.
+        fold_case: Whether the server stores schema and table names in lowercase.
+        missing: Objects in the backup that the server rejected.
+        refused: Transactions that the server rejected in an earlier attempt, each with the server's message.
+    """
+
+    administrator: str = "root"
+    invisible_key: bool = False
+    fold_case: bool = False
+    missing: Missing = ()
+    refused: Mapping[Gtid, str] = field(default_factory=dict)
+
+
+def analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan | None = None) -> Script:
+    """Return the replay script for a plan. This reads the archive and, unless `dump` is given, the backup's DDL.
+
+    Raises:
+        DamagedArchive: A piece is missing or damaged.
+    """
+    dump = dump or plan.baseline or read_plan(S3Source(plan.archive.bucket, backup_prefix(plan.backup.name)))
+    dump = narrowed(dump, plan.only)
+    try:
+        return _analyze(plan, keyring, copy, dump, plan.gtids | plan.skipped)
+    except DamagedArchive:
+        if not plan.skipped:
+            raise
+    # The damaged part of the archive may contain only skipped transactions, so retry without reading them.
+    return _analyze(plan, keyring, copy, dump, plan.gtids)
+
+
+def _analyze(plan: RecoveryPlan, keyring: Keyring | None, copy: Copy, dump: RestorePlan, needed: GtidSet) -> Script:
+    hints = Hints()
+    while True:
+        known = len(hints)
+        script = _Pass(plan, copy, dump, hints).run(keyring, needed)
+        if len(hints) == known:
+            return script
+
+
+class _Pass:
+    """One pass of the replay analysis over all transactions. The pass is repeated if it discovers new `Hints`."""
+
+    def __init__(self, plan: RecoveryPlan, copy: Copy, dump: RestorePlan, hints: Hints) -> None:
+        self._plan, self._refused, self._script = plan, copy.refused, Script()
+        self._script.operator_accounts = dump.settings.operator_accounts
+        self._catalog = Catalog(plan.backup.exclude, hints, self._script, plan.only)
+        administrators = (copy.administrator, plan.archive.history.administrator)
+        accounts = Selection(exclude_users=administrators, operator_accounts=dump.settings.operator_accounts)
+        self._statements = Statements(self._catalog, accounts.user, copy.fold_case)
+        self._rows = RowChanges(self._catalog)
+        load_baseline(self._catalog, self._statements, dump, invisible_key=copy.invisible_key, missing=copy.missing)
+        self._dependencies = Dependencies(self._catalog)
+
+    def run(self, keyring: Keyring | None, needed: GtidSet) -> Script:
+        """Analyze the binlog pieces that contain any of the `needed` transactions."""
+        plan, script = self._plan, self._script
+        wanted, unseen = plan.gtids | plan.skipped, plan.skipped
+        with (
+            progress("binlog analysis", len(wanted), "transactions") as bar,
+            closing(open_pieces(plan.archive, plan.numbers, needed, keyring)) as pieces,
+        ):
+            for piece, reader in pieces:
+                for index, transaction in enumerate(reader.transactions()):
+                    if transaction.gtid in wanted:
+                        self._transaction(transaction, piece.number, index, reader)
+                        bar.advance(1)
+                unseen = unseen and unseen - piece.gtids
+        conflicts = [*self._catalog.conflicts(), *self._statements.existence.conflicts(), *_unknown_effects(unseen)]
+        script.conflicts = list({conflict.subject: conflict for conflict in reversed(conflicts)}.values())[::-1]
+        script.after = [*self._statements.accounts.cleanup(), *self._catalog.cleanup()]
+        script.tables = self._catalog.expected()
+        copy = self._catalog.copy
+        script.definitions = {name: copy[name].copy for name in script.tables if not copy[name].is_view}
+        script.triggers = {name: copy[name].triggers for name in script.definitions}
+        script.lacking = self._dependencies.lacking()
+        return script
+
+    def _transaction(self, transaction: Transaction, piece: int, number: int, reader: BinlogReader) -> None:
+        gtid, checksum_bytes = transaction.gtid, reader.checksum_bytes
+        skipped, refusal = gtid in self._plan.skipped, self._refused.get(gtid)
+        tables: dict[bytes, tuple[TableMap, Route]] = {}
+        for index, event in enumerate(plain_events(transaction.events, checksum_bytes)):
+            code = event.type
+            if code == TABLE_MAP:
+                step, layout = (
+                    Step(gtid, Position(piece, number, index), skipped),
+                    read_table_map(event, checksum_bytes),
+                )
+                if refusal is not None:
+                    self._refuse_rows(gtid, Name(layout.schema, layout.table), refusal)
+                tables[event.data[TABLE_ID]] = layout, self._rows.map_table(step, layout)
+            elif code in ROW_EVENTS:
+                layout, route = tables[event.data[TABLE_ID]]
+                step = Step(gtid, Position(piece, number, index), skipped)
+                if ROW_EVENTS[code] == "delete" and (self._plan.backup.exclude or self._plan.only) and not skipped:
+                    self._rows.delete_rows(step, event, layout)
+                self._dependencies.note_rows(event, layout)
+                if skipped or route.inspect:
+                    self._rows.change_rows(step, event, layout, route, checksum_bytes)
+            elif code == QUERY and not is_begin(event, checksum_bytes):
+                step = Step(gtid, Position(piece, number, index), skipped)
+                rewrite = self._statements.follow(step, read_query(event, checksum_bytes), refused=refusal is not None)
+                self._dependencies.note_keys()
+                if rewrite is not None and not skipped:
+                    self._script.edit(step.position, rewrite)
+
+    def _refuse_rows(self, gtid: Gtid, name: Name, message: str) -> None:
+        """Stop applying changes to the table `name` if it caused the server's error.
+
+        The table is assumed to be the cause if the error text `message` mentions it or is empty.
+        """
+        if (not message or ".".join(name) in message) and (table := self._catalog.source.get(name)):
+            table.freeze(gtid, "is refused by the server")
+            self._catalog.version += 1
+
+
+def _unknown_effects(unseen: GtidSet) -> list[Conflict]:
+    reason = (
+        "these transactions are skipped and cannot be read from the archive, so any table that they changed may "
+        "be wrong"
+    )
+    return [Conflict(f"effects of {unseen}", Cause(reason))] if unseen else []

@@ -1,0 +1,109 @@
+"""Applies the edits that the replay analysis planned to the events of a transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import groupby
+from typing import NamedTuple
+
+from steps.backups.binlogs.impact.script import OMIT, UNCHANGED, Position, Rewrite, RowRule, Script
+from steps.backups.binlogs.statements.query_event import control_event, read_query
+from steps.clients.mysql.binlog.events import QUERY, Event
+from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.binlog.row_images import (
+    END_OF_STATEMENT,
+    NO_FOREIGN_KEY_CHECKS,
+    Image,
+    Row,
+    flags_of,
+    read_rows,
+    rearrange_map,
+    with_flags,
+    write_rows,
+)
+from steps.clients.mysql.binlog.rows import ROW_EVENTS, TABLE_ID, TABLE_MAP, TableMap, read_table_map
+from steps.clients.mysql.tokens import Name
+
+_ROWS_QUERY = 29
+"""Type code of the Rows_query event, which holds the SQL text of a row change. The applier does not need it."""
+
+
+class _Mapped(NamedTuple):
+    event: Event
+    layout: TableMap
+    rule: RowRule
+
+
+def edit_transaction(script: Script, start: Position, events: Iterable[Event], checksum_bytes: int) -> Iterator[Event]:
+    """Yield the events of the transaction at `start`, edited for the restored copy."""
+    if not script.rules and start not in script.edits:
+        yield from events
+        return
+    edits, in_transaction = script.edits.get(start, {}), False
+    tables: dict[bytes, _Mapped] = {}
+    unsent: list[_Mapped] = []
+    for index, event in enumerate(plain_events(events, checksum_bytes)):
+        code, edit = event.type, edits.get(index)
+        if code == TABLE_MAP:
+            layout = read_table_map(event, checksum_bytes)
+            rule = script.rule(Name(layout.schema, layout.table), Position(start.piece, start.transaction, index))
+            tables[event.data[TABLE_ID]] = mapped = _Mapped(event, layout, rule)
+            unsent.append(mapped)
+        elif code in ROW_EVENTS:
+            if edits or any(table.rule is not UNCHANGED for table in tables.values()):
+                omitted = edit if isinstance(edit, set) else set()
+                yield from _as_statements(event, tables[event.data[TABLE_ID]], omitted, checksum_bytes)
+            else:
+                yield from (*(table.event for table in unsent), event)
+            unsent = []
+            if flags_of(event) & END_OF_STATEMENT:
+                tables = {}
+        elif isinstance(edit, Rewrite):
+            yield from _rewritten(event, edit, in_transaction, checksum_bytes)
+        elif code != _ROWS_QUERY:
+            in_transaction |= code == QUERY
+            yield event
+
+
+def _rewritten(event: Event, rewrite: Rewrite, in_transaction: bool, checksum_bytes: int) -> Iterator[Event]:
+    if rewrite != OMIT:
+        query = read_query(event, checksum_bytes)
+        yield query.rewritten(rewrite.sql, checksum_bytes, check_foreign_keys=rewrite.check_foreign_keys)
+    elif not in_transaction:  # Replace the transaction with an empty one, so that the replica still records its GTID.
+        yield from (control_event(event, sql, checksum_bytes) for sql in ("BEGIN", "COMMIT"))
+
+
+def _as_statements(event: Event, table: _Mapped, omitted: set[int], checksum_bytes: int) -> Iterator[Event]:
+    """Yield a row event as self-contained statements, each with its own table map event.
+
+    This allows rows to be omitted without affecting the other events of the original statement.
+    """
+    rule, map_event, layout = table.rule, table.event, table.layout
+    if rule.omit:
+        return
+    unchecked = rule.unchecked and ROW_EVENTS[event.type] != "delete"
+    event = with_flags(event, END_OF_STATEMENT | (NO_FOREIGN_KEY_CHECKS if unchecked else 0))
+    if not (omitted or rule.sources or rule.changes_only):
+        yield from (map_event, event)
+        return
+    rows = [_fit(row, rule) for at, row in enumerate(read_rows(event, layout, checksum_bytes)) if at not in omitted]
+    if rule.sources:
+        map_event = rearrange_map(map_event, layout, rule.sources, rule.added, checksum_bytes)
+        layout = read_table_map(map_event, checksum_bytes)
+    effective = [row for row in rows if row.before is None or row.after is None or row.after]
+    for _, same_columns in groupby(effective, key=lambda row: sorted(row.after or ())):
+        yield from (map_event, write_rows(event, layout, list(same_columns), checksum_bytes))
+
+
+def _fit(row: Row, rule: RowRule) -> Row:
+    if rule.changes_only and row.before is not None and row.after is not None:
+        kept = {*row.changed, *rule.always_set}
+        row = row._replace(after={at: value for at, value in row.after.items() if at in kept})
+    if not rule.sources:
+        return row
+    moves = {source: at for at, source in enumerate(rule.sources) if source is not None}
+
+    def moved(image: Image | None) -> Image | None:
+        return None if image is None else {moves[at]: value for at, value in image.items() if at in moves}
+
+    return Row(moved(row.before), moved(row.after), frozenset(moves[at] for at in row.diffs if at in moves))

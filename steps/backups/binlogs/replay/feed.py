@@ -1,0 +1,157 @@
+"""Presents the transactions of a recovery plan as the binary log of a replication source."""
+
+from __future__ import annotations
+
+import struct
+import threading
+import time
+from collections import deque
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from itertools import chain, islice
+from zlib import crc32
+
+from steps.backups.binlogs.archive.documents import Piece
+from steps.backups.binlogs.archive.prefetch import open_pieces
+from steps.backups.binlogs.impact.editor import edit_transaction
+from steps.backups.binlogs.impact.script import Position, Script
+from steps.backups.binlogs.replay.filters import changed_users
+from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.encryption import Keyring
+from steps.clients.mysql.binlog.events import CHECKSUM_BYTES, HEADER, MAGIC, QUERY, ROTATE, BinlogReader, Event
+from steps.clients.mysql.binlog.protocol import SERVER_ID
+from steps.clients.mysql.gtid import Gtid, GtidSet
+
+AHEAD_BYTES = 256 << 20
+"""Maximum bytes sent to the replica but not yet applied. This bounds the relay logs on its data volume."""
+KEEPALIVE_SECONDS = 20.0
+"""Keepalive interval. It is well below `replica_net_timeout`, after which a replica reconnects."""
+_ARTIFICIAL = 0x20
+
+
+class ArchiveFeed:
+    """Supplies a replica with the transactions of a recovery plan, skipping those that it has already executed.
+
+    Args:
+        administrator: The replica's root account, which archived statements must not change.
+        script: Edits that adapt the events to the replica. By default the events are sent unchanged.
+
+    Attributes:
+        applied: The replica's executed GTID set. The caller keeps it up to date.
+        withheld: Statements that were not sent because they change cluster-specific accounts. Maps each GTID to the
+            ordinary users that the same statement would also have changed.
+        ended: Set by the caller to stop the feed.
+    """
+
+    def __init__(
+        self, plan: RecoveryPlan, keyring: Keyring | None, administrator: str, script: Script | None = None
+    ) -> None:
+        self._plan, self._keyring, self._script = plan, keyring, script or Script()
+        administrators = (administrator, plan.archive.history.administrator)
+        self._accounts = Selection(exclude_users=administrators, operator_accounts=self._script.operator_accounts)
+        self.applied = GtidSet()
+        self.withheld: dict[Gtid, list[str]] = {}
+        self.ended = threading.Event()
+
+    @property
+    def remaining(self) -> GtidSet:
+        return self._plan.gtids - self.applied - GtidSet.of(self.withheld.copy())
+
+    def __call__(self, known: GtidSet) -> Iterator[Event | None]:
+        """Yield the events to send over one replica connection, skipping the transactions in `known`."""
+        wanted, output = self._plan.gtids - known, _OutputLog()
+        sent: deque[tuple[GtidSet, int]] = deque()
+        with closing(open_pieces(self._plan.archive, self._plan.numbers, wanted, self._keyring)) as pieces:
+            for piece, reader in pieces:
+                if self.ended.is_set():
+                    break
+                sent.append((piece.gtids, output.size))
+                yield from self._events(piece, reader, wanted, output)
+                while sent and output.size - sent[0][1] > AHEAD_BYTES:
+                    yield from self._wait_for(sent.popleft()[0], output)
+        yield from self._wait_for(self._plan.gtids, output)
+        self.ended.wait()
+
+    def _wait_for(self, gtids: GtidSet, output: _OutputLog) -> Iterator[Event | None]:
+        yield None
+        silent_since = time.monotonic()
+        while gtids & self.remaining and not self.ended.wait(0.1):
+            if time.monotonic() - silent_since > KEEPALIVE_SECONDS:
+                silent_since = time.monotonic()
+                yield from (*output.next_file(), None)
+
+    def _events(self, piece: Piece, reader: BinlogReader, wanted: GtidSet, output: _OutputLog) -> Iterator[Event]:
+        for index, transaction in enumerate(reader.transactions()):
+            if transaction.gtid not in wanted:
+                continue
+            head = list(islice(transaction.events, 2))
+            if not self._withhold(transaction.gtid, reader, head[-1]):
+                yield from output.continue_from(piece.source, reader)
+                start, events = Position(piece.number, index), chain(head, transaction.events)
+                yield from map(output.rewrite, edit_transaction(self._script, start, events, reader.checksum_bytes))
+
+    def _withhold(self, gtid: Gtid, reader: BinlogReader, event: Event) -> bool:
+        if event.type != QUERY or (sql := reader.statement(event)[1]) == "BEGIN":
+            return False
+        users = changed_users(sql)
+        others = list(filter(self._accounts.user, users))
+        if others != users:
+            self.withheld[gtid] = others
+        return others != users
+
+
+class _OutputLog:
+    """Rewrites events with the archive's server ID and with positions in synthetic log files.
+
+    A replica silently drops events that have its own server ID, and the operator uses the same IDs in every cluster.
+    """
+
+    def __init__(self) -> None:
+        self.size = self._file = self._position = self._checksum_bytes = 0
+        self._source, self._description = "", b""
+
+    def continue_from(self, source: str, reader: BinlogReader) -> list[Event]:
+        """Return the events that start a new log file, or an empty list if `source` is already the current binlog file.
+
+        A new file is needed because each binlog file has its own logical clock. The replica uses that clock to apply
+        transactions in parallel.
+        """
+        if (source, reader.format_description) == (self._source, self._description):
+            return []
+        rotate = self._rotate()
+        self._source, self._description = source, reader.format_description
+        self._checksum_bytes = reader.checksum_bytes
+        return [rotate, self.rewrite(Event(self._description), CHECKSUM_BYTES)]
+
+    def next_file(self) -> list[Event]:
+        """Return the events that rotate to a new log file with an unchanged format. They serve as a keepalive."""
+        return [self._rotate(), self.rewrite(Event(self._description), CHECKSUM_BYTES)] if self._description else []
+
+    def rewrite(self, event: Event, checksum_bytes: int = 0) -> Event:
+        """Rewrite `event` as the next event in this log. `checksum_bytes` overrides the log's checksum length."""
+        checksum_bytes = checksum_bytes or self._checksum_bytes
+        seconds, kind, _, length, _, flags = HEADER.unpack_from(event.data)
+        self.size += length
+        self._position += length
+        header = HEADER.pack(seconds, kind, SERVER_ID, length, self._position & 0xFFFFFFFF, flags)
+        if event.rest:
+            data = header + event.data[HEADER.size :]
+            return Event(data, _with_new_checksum(data, event.rest))
+        data = header + event.data[HEADER.size : length - checksum_bytes]
+        return Event(data + crc32(data).to_bytes(4, "little")[:checksum_bytes])
+
+    def _rotate(self) -> Event:
+        self._file, self._position = self._file + 1, len(MAGIC)
+        body = struct.pack("<Q", self._position) + f"archive.{self._file:06d}".encode()
+        data = HEADER.pack(0, ROTATE, SERVER_ID, HEADER.size + len(body) + self._checksum_bytes, 0, _ARTIFICIAL) + body
+        return Event(data + crc32(data).to_bytes(4, "little")[: self._checksum_bytes])
+
+
+def _with_new_checksum(data: bytes, rest: Iterable[bytes]) -> Iterator[bytes]:
+    crc, pending = crc32(data), b""
+    for chunk in rest:
+        crc = crc32(pending, crc)
+        yield pending
+        pending = chunk
+    yield crc.to_bytes(4, "little")[: len(pending)]

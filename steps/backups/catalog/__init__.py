@@ -1,0 +1,1 @@
+"""The backups in a bucket, with their manifests, verifications and leases."""

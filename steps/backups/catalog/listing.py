@@ -1,0 +1,442 @@
+"""The catalog of finished, unfinished and unreadable backups, with the latest verification of each.
+
+Manifests are read concurrently. Only the start of each ``tiphys.json`` is read, because the file can be megabytes long.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import Any
+
+from steps.backups.catalog.json_head import head_of
+from steps.backups.catalog.manifest import FORMAT, FORMATS, MANIFEST, PHYSICAL, NotADump, is_physical_manifest
+from steps.backups.catalog.origin import (
+    BACKUP_NAME,
+    NAMESPACE_FIELD,
+    OPERATOR_REQUESTS,
+    OWNER_FIELD,
+    origin_of,
+    read_origin,
+)
+from steps.backups.catalog.verifications import (
+    FAIL,
+    PASS,
+    VERIFICATIONS,
+    Verification,
+    latest_of,
+    parse_time,
+    read_verifications,
+)
+from steps.backups.dumps.layout import FOLDER, InvalidDump, backup_prefix, loads
+from steps.backups.dumps.source import S3Source
+from steps.clients.kube.installation import installation_id
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.inventory import CONCURRENCY, OpenUpload, list_objects, list_uploads, server_time
+from steps.clients.s3.retry import ObjectUnreadable, is_denied
+from steps.core.errors import BadParameters, StepError, Temporary
+from steps.core.log import log
+
+__all__ = [
+    "BACKUP_NAME",
+    "FAIL",
+    "HEAD_BYTES",
+    "NAMESPACE_FIELD",
+    "OPERATOR_REQUESTS",
+    "PASS",
+    "VERIFICATIONS",
+    "Backup",
+    "Catalog",
+    "UnfinishedBackup",
+    "Verification",
+    "find_backup",
+    "finished_backups",
+    "parse_backup",
+    "parse_time",
+    "read_catalog",
+    "read_head",
+    "read_verifications",
+]
+
+HEAD_BYTES = 16 * 1024
+"""Number of bytes to read from the start of tiphys.json. The summary fields precede the tables and files."""
+
+
+@dataclass(frozen=True)
+class Backup:
+    """A finished backup.
+
+    Attributes:
+        name: Name of the backup's folder.
+        begin: Time of the snapshot.
+        rows: Total row count, or None if it was not recorded.
+        size: Total size of all objects, in bytes.
+        method: Backup method: tiphys, operator or physical.
+        encryption: Encryption parameters, or None if the backup is not encrypted.
+        gtid_executed: GTID set of the snapshot. A physical backup contains these transactions, and possibly later ones
+            up to `gtid_after`.
+        verification: Latest verification, or None if there is none.
+        include: Include patterns, or empty if the backup was not limited.
+        omitted: Broken views that were left out.
+        verification_unreadable: Whether S3 refused to return a verification record, so the verdict may be wrong.
+        unprefixed: Whether the backup is stored outside the bucket's prefix.
+        owner: ID of the installation that made the backup, or an empty string if it is unknown.
+        foreign: Whether `latest` skips the backup, because it may be another installation's and the cluster has backups
+            that are more likely ours.
+    """
+
+    name: str
+    cluster: str
+    namespace: str
+    begin: datetime
+    end: datetime
+    rows: int | None
+    size: int
+    method: str
+    encryption: Mapping[str, Any] | None
+    server_version: str
+    gtid_executed: str
+    verification: Verification | None = None
+    include: tuple[str, ...] = ()
+    exclude: tuple[str, ...] = ()
+    omitted: tuple[str, ...] = ()
+    verification_unreadable: bool = False
+    unprefixed: bool = False
+    gtid_after: str = ""
+    owner: str = ""
+    foreign: bool = False
+
+    @property
+    def physical(self) -> bool:
+        return self.method == PHYSICAL
+
+    @property
+    def selection(self) -> str:
+        """The include and exclude patterns as ``name=value`` text, or an empty string for a full backup."""
+        parts = {"include": self.include, "exclude": self.exclude}
+        return " ".join(f"{name}={','.join(sorted(patterns))}" for name, patterns in parts.items() if patterns)
+
+    @property
+    def verdict(self) -> str:
+        """Whether the latest verification found the backup intact: PASS, FAIL, or empty if that is unknown."""
+        verification = self.verification
+        if (
+            verification is None
+            or (verification.verdict == PASS and not verification.full)
+            or (verification.verdict == FAIL and verification.sound)
+        ):
+            return ""
+        return verification.verdict
+
+
+@dataclass(frozen=True)
+class UnfinishedBackup:
+    """A folder without tiphys.json: a running or interrupted backup, or a dump made by another tool.
+
+    Attributes:
+        newest: Time of the most recent object or upload.
+        size: Total size of the objects, in bytes.
+        keys: Keys of the objects.
+        uploads: Incomplete multipart uploads.
+        ours: Whether Tiphys started the backup. Other dumps by MySQL Shell or the operator must not be deleted.
+        namespace: Namespace that started the backup, or an empty string if it is unknown.
+        unprefixed: Whether the backup is stored outside the bucket's prefix.
+        owner: ID of the installation that started the backup, or an empty string if it is unknown.
+    """
+
+    name: str
+    newest: datetime
+    size: int
+    keys: tuple[str, ...] = ()
+    uploads: tuple[OpenUpload, ...] = ()
+    ours: bool = True
+    namespace: str = ""
+    unprefixed: bool = False
+    owner: str = ""
+
+
+@dataclass(frozen=True)
+class Catalog:
+    """The backups in a bucket.
+
+    Attributes:
+        at: Time of the listing, according to the S3 server.
+        backups: Finished backups, newest snapshot first.
+        unfinished: Unfinished backups, newest first.
+        unreadable: Error by backup name for each tiphys.json that is damaged, archived, access-denied or too new.
+        installation: ID of our installation, or an empty string if it is unknown.
+    """
+
+    at: datetime
+    backups: list[Backup]
+    unfinished: list[UnfinishedBackup] = field(default_factory=list)
+    unreadable: dict[str, str] = field(default_factory=dict)
+    installation: str = ""
+
+    def of(self, cluster: str, namespace: str) -> list[Backup]:
+        """Return the finished backups of one cluster, newest snapshot first."""
+        return [backup for backup in self.backups if (backup.cluster, backup.namespace) == (cluster, namespace)]
+
+    def latest(self, cluster: str, namespace: str, *, physical: bool = False) -> list[Backup]:
+        """Return the backups of a cluster that `backup=latest` may choose from.
+
+        Partial backups (made with `include`) are returned only if the cluster has no full backup. Physical backups are
+        returned only if `physical` is true. Backups of other installations are returned only if ours has none.
+        """
+        backups = [backup for backup in self.of(cluster, namespace) if not backup.foreign]
+        backups = [backup for backup in backups if physical or not backup.physical]
+        return [backup for backup in backups if not backup.include] or backups
+
+
+def read_catalog(bucket: Bucket, *, leftovers: bool = True, installation: str | None = None) -> Catalog:
+    """List the backups in a bucket.
+
+    If the same name exists both under the bucket's key prefix and outside it, only the prefixed backup is listed.
+
+    Args:
+        leftovers: Whether to include unfinished backups. This takes one extra request per unfinished backup, and one to
+            list the multipart uploads.
+        installation: ID of our installation. The default is that of the running step.
+
+    Raises:
+        Temporary: S3 is unavailable.
+        StepError: S3 refused the listing, or denied access to every backup.
+    """
+    installation = installation_id() if installation is None else installation
+    catalog, refused, own = Catalog(server_time(bucket), [], installation=installation), set[str](), bucket.own
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        verified = pool.submit(read_verifications, own, refused)
+        folders = own.folders(f"{FOLDER}/")
+        backups, unreadable, without_manifest = _read_manifests(own, pool, folders, _is_refused)
+        catalog.backups.extend(_verified(backups, verified.result(), refused) if backups else [])
+        catalog.unreadable.update(unreadable)
+        if leftovers:
+            catalog.unfinished.extend(_unfinished(own, pool, without_manifest, set(folders)))
+        if older := bucket.unprefixed:
+            with bucket.tolerating_denial(older):
+                names = [name for name in older.folders(f"{FOLDER}/") if name not in folders]
+                backups, unreadable, without_manifest = _read_manifests(older, pool, names, is_denied)
+                catalog.backups.extend(_verified_unprefixed(bucket, older, backups, verified.result(), refused))
+                catalog.unreadable.update(unreadable)
+                if leftovers:
+                    unfinished = _unfinished(older, pool, without_manifest, {*folders, *names})
+                    catalog.unfinished.extend(replace(backup, unprefixed=True) for backup in unfinished)
+    catalog.backups.sort(key=lambda item: (item.begin, item.name), reverse=True)
+    catalog.unfinished.sort(key=lambda item: item.newest, reverse=True)
+    return replace(catalog, backups=_mark_foreign(catalog.backups, installation))
+
+
+def _mark_foreign(backups: list[Backup], installation: str) -> list[Backup]:
+    """Set `foreign` on all backups of each cluster except those that are most likely ours.
+
+    Those are the backups that record our installation, or else those under our prefix, or else all. Backups without an
+    owner under our prefix count like ours, unless another installation has written there too.
+    """
+    by_cluster: dict[tuple[str, str], list[Backup]] = {}
+    for backup in backups:
+        by_cluster.setdefault((backup.namespace, backup.cluster), []).append(backup)
+    preferred: set[str] = set()
+    for group in by_cluster.values():
+        ours = [backup for backup in group if installation and backup.owner == installation]
+        inside = [backup for backup in group if not backup.unprefixed]
+        if all(backup.owner in ("", installation) for backup in inside):
+            ours += inside
+        preferred.update(backup.name for backup in ours or inside or group)
+    return [backup if backup.name in preferred else replace(backup, foreign=True) for backup in backups]
+
+
+def _read_manifests(
+    layer: Bucket, pool: ThreadPoolExecutor, names: Sequence[str], is_fatal: Callable[[StepError], bool]
+) -> tuple[list[Backup], dict[str, str], list[str]]:
+    """Read the manifests of the named backups.
+
+    Return the finished backups, the error for each unreadable backup, and the names of the backups that have no
+    manifest. If no manifest is readable and `is_fatal` is true for every error, raise the first error instead.
+    """
+    heads = dict(zip(names, pool.map(lambda name: _head_or_error(layer, name), names), strict=True))
+    documents = {name: head for name, head in heads.items() if isinstance(head, dict)}
+    errors = {name: head for name, head in heads.items() if isinstance(head, StepError)}
+    if errors and not documents and all(map(is_fatal, errors.values())):
+        # No manifest could be read, which suggests that the credentials lack a permission.
+        raise next(iter(errors.values()))
+    backups, unreadable = [], {name: str(error) for name, error in errors.items()}
+    for name, document in documents.items():
+        try:
+            backups.append(parse_backup(name, document))
+        except InvalidDump as error:
+            unreadable[name] = str(error)
+    return backups, unreadable, [name for name, head in heads.items() if head is None]
+
+
+def _is_refused(error: StepError) -> bool:
+    return type(error) is ObjectUnreadable
+
+
+def _verified(backups: list[Backup], verifications: Mapping[str, Verification], refused: set[str]) -> list[Backup]:
+    return [
+        replace(backup, verification=verifications.get(backup.name), verification_unreadable=backup.name in refused)
+        for backup in backups
+    ]
+
+
+def _verified_unprefixed(
+    bucket: Bucket, layer: Bucket, backups: list[Backup], newer: Mapping[str, Verification], refused: set[str]
+) -> list[Backup]:
+    """Attach verification results to backups that are stored outside the bucket's configured key prefix.
+
+    The results themselves may be stored inside or outside the prefix.
+    """
+    backups = [replace(backup, unprefixed=True) for backup in backups]
+    with bucket.tolerating_denial(layer):
+        older = read_verifications(layer, refused) if backups else {}
+        return _verified(backups, latest_of(older, newer), refused)
+    return _verified(backups, newer, {backup.name for backup in backups})
+
+
+def finished_backups(bucket: Bucket) -> list[Backup]:
+    """Return the finished backups, newest snapshot first."""
+    return read_catalog(bucket, leftovers=False).backups
+
+
+_REQUIRED = ("format", "name", "cluster", "namespace", "serverVersion", "gtidExecuted", "begin", "end", "rows", "bytes")
+
+
+def read_head(bucket: Bucket, name: str) -> dict[str, Any]:
+    """Return the leading fields of a backup's tiphys.json.
+
+    Raises:
+        ObjectNotFound: The backup has no tiphys.json.
+        InvalidDump: The file is damaged.
+    """
+    key = backup_prefix(name) + MANIFEST
+    head = head_of(bucket.head(key, HEAD_BYTES))
+    return head if all(field in head for field in _REQUIRED) else loads(MANIFEST, bucket.get(key))
+
+
+def _head_or_error(bucket: Bucket, name: str) -> dict[str, Any] | StepError | None:
+    try:
+        return read_head(bucket, name)
+    except ObjectNotFound:
+        return None
+    except (InvalidDump, ObjectUnreadable) as error:
+        return error
+    except Temporary:
+        raise
+    except StepError as error:
+        if "InvalidRange" in str(error):  # S3 rejects a range request for an empty object.
+            return InvalidDump(f"{MANIFEST} is empty")
+        raise
+
+
+def parse_backup(name: str, document: Mapping[str, Any], verification: Verification | None = None) -> Backup:
+    """Build a `Backup` from its folder name and the leading fields of its tiphys.json.
+
+    Raises:
+        InvalidDump: The manifest is damaged, has a newer format, or belongs to another backup.
+    """
+    is_physical = is_physical_manifest(document)
+    if document.get("format") not in FORMATS and not is_physical:
+        raise InvalidDump(f"{MANIFEST} has format {document.get('format')!r}, but Tiphys reads only up to {FORMAT}")
+    if document.get("name") != name:
+        raise InvalidDump(
+            f"{MANIFEST} belongs to backup {document.get('name')!r:.80}; the folder may have been renamed"
+        )
+    try:
+        rows = document["rows"]
+        return Backup(
+            name=name,
+            cluster=str(document["cluster"]),
+            namespace=str(document["namespace"]),
+            begin=parse_time(str(document["begin"])),
+            end=parse_time(str(document["end"])),
+            rows=None if rows is None else int(rows),
+            size=int(document["bytes"]),
+            method=PHYSICAL if is_physical else str(document.get("method") or "tiphys"),
+            encryption=document.get("encryption") or None,
+            server_version=str(document["serverVersion"]),
+            gtid_executed=str(document["gtidExecuted"]),
+            verification=verification,
+            include=tuple(str(item) for item in document.get("include") or ()),
+            exclude=tuple(str(item) for item in document.get("exclude") or ()),
+            omitted=tuple(str(item) for item in document.get("omitted") or ()),
+            gtid_after=str(document.get("gtidAfter") or ""),
+            owner=str(document.get("owner") or ""),
+        )
+    except (KeyError, TypeError, ValueError) as error:
+        raise InvalidDump(f"{MANIFEST} is damaged: {type(error).__name__} {error}") from error
+
+
+def _unfinished(
+    bucket: Bucket, pool: ThreadPoolExecutor, without_manifest: Sequence[str], folders: set[str]
+) -> list[UnfinishedBackup]:
+    """Return the unfinished backups, including those that have only an incomplete upload and no objects yet."""
+    open_uploads: dict[str, list[OpenUpload]] = {}
+    for upload in list_uploads(bucket, f"{FOLDER}/"):
+        open_uploads.setdefault(upload.key.split("/")[1], []).append(upload)
+    names = sorted({*without_manifest, *(set(open_uploads) - folders)})
+    backups = pool.map(lambda name: _read_unfinished(bucket, name, tuple(open_uploads.get(name, ()))), names)
+    return [backup for backup in backups if backup]
+
+
+def _read_unfinished(bucket: Bucket, name: str, uploads: tuple[OpenUpload, ...]) -> UnfinishedBackup | None:
+    objects = list_objects(bucket, backup_prefix(name))
+    keys = tuple(item.key for item in objects)
+    if backup_prefix(name) + MANIFEST in keys or not (objects or uploads):
+        return None  # The backup was finished or deleted after the bucket was listed.
+    newest = max([*(item.modified for item in objects), *(item.begun for item in uploads)])
+    ours, fields = read_origin(bucket, name, keys)
+    namespace, owner = (str(fields.get(key) or "") for key in (NAMESPACE_FIELD, OWNER_FIELD))
+    size = sum(item.size for item in objects)
+    return UnfinishedBackup(name, newest, size, keys, uploads, ours, namespace, owner=owner)
+
+
+def find_backup(bucket: Bucket, backup: str, cluster: str, namespace: str, *, physical: bool = False) -> S3Source:
+    """Return the source for a named backup, or for the cluster's newest backup if the name is ``latest``.
+
+    ``latest`` selects the newest snapshot of the cluster in this namespace. Partial backups (made with `include`) are
+    considered only if the cluster has no full backup. Unless `physical` is true, ``latest`` skips physical backups, and
+    a physical backup that is requested by name is refused.
+
+    Raises:
+        BadParameters: The backup does not exist.
+        StepError: The backup is unfinished, or the cluster has no backups.
+    """
+    if backup == "latest":
+        catalog = read_catalog(bucket, leftovers=False)
+        for name, reason in catalog.unreadable.items():
+            log("backup-unreadable", backup=name, why=reason)
+        if candidates := catalog.latest(cluster, namespace, physical=physical):
+            if (owner := candidates[0].owner) and catalog.installation not in ("", owner):
+                log("warning-given", message=f"`latest` is a backup of installation {owner}, as this one has none.")
+            return S3Source(bucket, backup_prefix(candidates[0].name))
+        if skipped := catalog.latest(cluster, namespace, physical=True):
+            raise NotADump(skipped[0].name)
+        raise StepError(
+            f"{bucket.url(FOLDER)}/ contains no finished backup of {namespace}/{cluster}. Set backup=NAME to "
+            "use a backup of another cluster, or create a backup first."
+        )
+    keys = bucket.holder(backup_prefix(backup)).keys(backup_prefix(backup))
+    if not keys:
+        raise BadParameters(f"{bucket.url()} has no backup {backup}. {_suggest_backups(bucket, cluster, namespace)}")
+    if backup_prefix(backup) + MANIFEST not in keys and origin_of(bucket, backup, list(keys))[0]:
+        raise StepError(
+            f"{backup} has no {MANIFEST}, so it was never finished or is being deleted, and its data may be "
+            f"incomplete. {_suggest_backups(bucket, cluster, namespace)}"
+        )
+    if not physical and backup_prefix(backup) + MANIFEST in keys:
+        head = _head_or_error(bucket, backup)
+        if isinstance(head, dict) and is_physical_manifest(head):
+            raise NotADump(backup)
+    return S3Source(bucket, backup_prefix(backup))
+
+
+def _suggest_backups(bucket: Bucket, cluster: str, namespace: str) -> str:
+    catalog = read_catalog(bucket, leftovers=False)
+    names = [backup.name for backup in catalog.of(cluster, namespace)[:3]]
+    if names:
+        return f"The newest backups of {namespace}/{cluster} are: {', '.join(names)}."
+    names = [backup.name for backup in catalog.backups[:3]]
+    others = f"The newest backups of other clusters are: {', '.join(names)}" if names else "The bucket has none at all"
+    return f"{namespace}/{cluster} has no finished backup. {others}."

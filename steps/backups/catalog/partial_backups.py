@@ -1,0 +1,49 @@
+"""Keeps `backup=latest` from silently choosing a backup that was made with `include` or `exclude`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from steps.backups.binlogs.archive.layout import archives_of
+from steps.backups.binlogs.archive.spans import gtids_of
+from steps.backups.binlogs.replay.plan import holds_more
+from steps.backups.catalog.listing import FAIL, Backup
+from steps.clients.s3.bucket import Bucket
+from steps.core.log import log
+
+
+def best_of_latest(bucket: Bucket, backups: Sequence[Backup]) -> Backup:
+    """Return a cluster's newest backup, or an older one that has the same GTID set and includes more data."""
+    newest = backups[0]
+    same = [
+        candidate
+        for candidate in backups
+        if holds_more(candidate, newest)
+        and candidate.verdict != FAIL
+        and candidate.gtid_executed
+        and gtids_of(candidate) == gtids_of(newest)
+    ]
+    # Ignore an older backup if the cluster may have lost transactions or reused GTIDs between it and the newest one.
+    # If the GTID history forked between two backups, they may contain different data despite equal GTID sets.
+    if same:
+        forks = [candidate.history.ended_by for candidate in archives_of(bucket, newest.namespace, newest.cluster)]
+        same = [
+            candidate
+            for candidate in same
+            if not any(f and f.after < newest.begin and candidate.begin < f.found for f in forks)
+        ]
+    return min(same, key=lambda candidate: len(candidate.exclude), default=newest)
+
+
+def log_choice(chosen: Backup, backups: Sequence[Backup]) -> None:
+    """If the chosen backup is partial, log what it excludes and suggest the last complete backup before it."""
+    if not chosen.selection:
+        return
+    complete = next((backup for backup in backups if not backup.selection and backup.begin <= chosen.begin), None)
+    advice = "no earlier backup of this cluster is complete"
+    if complete:
+        advice = (
+            f"backup={complete.name} is complete, but lacks what was written after {complete.begin.isoformat()} "
+            "unless the binlog archive is replayed with until"
+        )
+    log("backup-partial", backup=chosen.name, left_out=chosen.selection, next=advice)

@@ -1,0 +1,102 @@
+"""Reads the results that backup verifications store in the bucket."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from steps.backups.dumps.layout import InvalidDump, loads
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.inventory import CONCURRENCY, list_objects
+from steps.clients.s3.retry import ObjectUnreadable
+from steps.core.log import log
+
+VERIFICATIONS = "verifications"
+"""Bucket folder for verification results, which are stored as ``verifications/NAME/RUN.json``."""
+
+PASS, FAIL = "PASS", "FAIL"
+
+
+@dataclass(frozen=True)
+class Verification:
+    """The result of one verification of a backup.
+
+    Attributes:
+        verdict: PASS, FAIL or another verdict of the verification.
+        at: Time when the verification finished.
+        rto_seconds: Duration of the restore, or None if it did not finish.
+        rpo_seconds: Seconds of writes that a recovery would have lost. Without a verified binlog archive, this is the
+            backup's age when it was verified.
+        report: Key of the report in the bucket.
+        full: Whether the backup was restored. Otherwise only its files were checked.
+        sound: Whether the backup itself was intact. This can be true despite a FAIL, for example if the restore
+            exceeded its time limit.
+    """
+
+    verdict: str
+    at: datetime
+    rto_seconds: float | None
+    rpo_seconds: float | None
+    run: str
+    report: str
+    full: bool = True
+    sound: bool = False
+
+
+def parse_time(text: str) -> datetime:
+    """Parse an ISO 8601 time, assuming UTC if it has no time zone."""
+    parsed = datetime.fromisoformat(text)
+    return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
+
+
+def read_verifications(
+    bucket: Bucket, refused: set[str] | None = None, keys: list[str] | None = None
+) -> dict[str, Verification]:
+    """Return the latest verification of each backup, by backup name.
+
+    A files-only verification that found no damage does not supersede an earlier full verification. If S3 refuses to
+    return a record, the name of its backup is added to `refused`. If `keys` is given, only those records are read.
+    """
+    if keys is None:
+        keys = [item.key for item in list_objects(bucket, f"{VERIFICATIONS}/") if item.key.endswith(".json")]
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        records = list(pool.map(lambda key: _verification(bucket, key, set() if refused is None else refused), keys))
+    latest: dict[str, Verification] = {}
+    for key, item in zip(keys, records, strict=True):
+        name = key.split("/")[1]
+        if item and (name not in latest or _precedence(item) > _precedence(latest[name])):
+            latest[name] = item
+    return latest
+
+
+def latest_of(first: Mapping[str, Verification], second: Mapping[str, Verification]) -> dict[str, Verification]:
+    """Merge two results of `read_verifications`, keeping one verification per backup."""
+    shared = {name: max(first[name], second[name], key=_precedence) for name in first.keys() & second.keys()}
+    return {**first, **second, **shared}
+
+
+def _precedence(verification: Verification) -> tuple[bool, datetime]:
+    return verification.full or (verification.verdict != PASS and not verification.sound), verification.at
+
+
+def _verification(bucket: Bucket, key: str, refused: set[str]) -> Verification | None:
+    try:
+        document = loads(key, bucket.get(key))
+        rto, rpo = (document.get(key) for key in ("rtoSeconds", "rpoSeconds"))
+        return Verification(
+            verdict=str(document["verdict"]),
+            at=parse_time(str(document["at"])),
+            rto_seconds=None if rto is None else float(rto),
+            rpo_seconds=None if rpo is None else float(rpo),
+            run=str(document.get("run") or ""),
+            report=str(document.get("report") or ""),
+            full=document.get("mode", "full") == "full",
+            sound=bool(document.get("sound", False)),
+        )
+    except (ObjectNotFound, ObjectUnreadable, InvalidDump, KeyError, TypeError, ValueError) as error:
+        if isinstance(error, ObjectUnreadable):
+            refused.add(key.split("/")[1])
+        log("verification-unreadable", key=key, why=str(error))
+        return None

@@ -1,0 +1,1 @@
+"""Compares the rows, definitions and accounts of two servers."""

@@ -1,0 +1,143 @@
+"""Reads a server's definitions and accounts, in the same way on the source and on the recovered copy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from steps.backups.comparison.accounts import parse_accounts
+from steps.backups.comparison.definitions import read_collations, show_definition
+from steps.backups.dumping.table_versions import read_storage
+from steps.backups.dumps import ddl_writer
+from steps.backups.dumps.columns import as_text
+from steps.backups.dumps.ddl_reader import Statement
+from steps.backups.dumps.row_reader import SESSION_SQL, TableSource
+from steps.backups.dumps.server_schema import (
+    SYSTEM_SCHEMAS,
+    SchemaInfo,
+    Selection,
+    TableInfo,
+    read_accounts,
+    read_enabled_events,
+    read_schemas,
+)
+from steps.backups.dumps.table_definition import read_exact_definition
+from steps.clients.mysql.connection import query, quoted
+from steps.cluster.operator.accounts import names_on_server
+
+_USER_COLUMNS = f"information_schema.columns WHERE table_schema NOT IN {SYSTEM_SCHEMAS}"
+_VIRTUAL = f"SELECT table_schema, table_name, column_name FROM {_USER_COLUMNS} AND extra LIKE 'VIRTUAL GENERATED%'"
+_SECOND_PASSWORD = "SELECT user, host FROM mysql.user WHERE user_attributes->'$.additional_password' IS NOT NULL"
+_COLUMNS = (
+    "SELECT table_schema, table_name, SUM(CRC32(CONCAT_WS(',', ordinal_position, HEX(column_name), HEX(column_type))))"
+    f" FROM {_USER_COLUMNS} GROUP BY 1, 2"
+)
+
+
+class ObjectName(NamedTuple):
+    """Identifies a schema or an object in a schema."""
+
+    kind: str
+    schema: str
+    name: str = ""
+
+    def __str__(self) -> str:
+        return quoted(self.schema) + (f".{quoted(self.name)}" if self.name else "")
+
+
+class TableVersion(NamedTuple):
+    """A table's fingerprint, which changes whenever DDL may have replaced or altered the table's rows."""
+
+    columns: int | None
+    storage: frozenset[tuple[Any, ...]]
+
+
+@dataclass(frozen=True)
+class Inventory:
+    """A server's definitions and accounts, for comparison with another server.
+
+    Attributes:
+        definitions: The SQL of each schema, table, view, routine, trigger, event and library.
+        accounts: Each account's CREATE USER statement and grants. It contains password hashes.
+        collations: The default collation of each character set.
+        virtual: Schema, table and name of each virtual column. These have no stored values.
+        enabled_events: Schema and name of each enabled event.
+        second_passwords: Accounts that have a secondary password.
+    """
+
+    tables: dict[ObjectName, TableInfo]
+    definitions: dict[ObjectName, list[Statement]]
+    accounts: dict[str, tuple[str, dict[str, str]]]
+    collations: dict[str, str]
+    virtual: frozenset[tuple[str, ...]]
+    enabled_events: frozenset[tuple[str, str]]
+    second_passwords: tuple[str, ...]
+
+    def rows_of(self, name: ObjectName) -> TableSource:
+        """Return the `TableSource` for reading a table's rows, without its virtual columns."""
+        table = self.tables[name]
+        stored = tuple(
+            column for column in table.columns if (table.schema, table.name, column.name) not in self.virtual
+        )
+        return TableSource(table.schema, table.name, stored, table.read_order)
+
+
+def read_inventory(connection: Any, selection: Selection) -> Inventory:
+    """Read the selected objects and accounts.
+
+    The caller must prevent concurrent DDL. This function changes session variables.
+    """
+    query(connection, SESSION_SQL)
+    # Use cached table statistics, which are only needed to report progress. Refreshing them would open every table.
+    query(connection, "SET SESSION information_schema_stats_expiry = DEFAULT")
+    catalog = read_schemas(connection, selection)
+    # The selection has the names of the source's operator and Router accounts, but a scratch cluster has its own.
+    own = names_on_server(connection)
+    accounts = [account for account in read_accounts(connection, selection) if account[0] not in own]
+    second = {(as_text(user), as_text(host)) for user, host in query(connection, _SECOND_PASSWORD)}
+    return Inventory(
+        tables={ObjectName("table", item.schema, item.name): item for schema in catalog for item in schema.tables},
+        definitions={name: _definition(connection, name) for schema in catalog for name in _names(schema)},
+        accounts=parse_accounts(ddl_writer.users(connection, ddl_writer.Header("", ""), accounts)),
+        collations=read_collations(connection),
+        virtual=frozenset(tuple(map(as_text, row)) for row in query(connection, _VIRTUAL)),
+        enabled_events=read_enabled_events(connection),
+        second_passwords=tuple(ddl_writer.account_literal(item) for item in accounts if item in second),
+    )
+
+
+def _names(schema: SchemaInfo) -> Iterator[ObjectName]:
+    yield ObjectName("schema", schema.name)
+    for kind, names in {
+        "table": [table.name for table in schema.tables],
+        "trigger": [trigger for table in schema.tables for trigger in table.triggers],
+        "view": [*schema.views, *schema.broken_views],
+        "function": schema.functions,
+        "procedure": schema.procedures,
+        "event": schema.events,
+        "library": schema.libraries,
+    }.items():
+        yield from (ObjectName(kind, schema.name, name) for name in names)
+
+
+def _definition(connection: Any, name: ObjectName) -> list[Statement]:
+    # `show_definition` may scan a table's rows, which is too slow under the instance lock, so avoid it for tables.
+    if name.kind == "table":
+        return [Statement(read_exact_definition(connection, name.schema, name.name))]
+    return show_definition(connection, name.schema, name.kind, name.name or name.schema, invisible_key=True)
+
+
+def read_versions(connection: Any, tables: Iterable[ObjectName]) -> dict[ObjectName, TableVersion]:
+    """Return the current `TableVersion` fingerprint of each table. This is safe to call while DDL is running.
+
+    The fingerprint includes InnoDB's table IDs, which reveal changes that column definitions do not: swapped tables,
+    exchanged or truncated partitions, and a column that was dropped and added again. Tables whose names differ only in
+    case or in special characters are treated as one table when these IDs are looked up. At worst, an unchanged table
+    then appears changed and is compared again in an extra snapshot.
+    """
+    query(connection, SESSION_SQL)
+    columns = {(as_text(schema), as_text(table)): int(total) for schema, table, total in query(connection, _COLUMNS)}
+    names = {name: (name.schema, name.name) for name in tables}
+    storage = read_storage(connection, names.values())
+    return {name: TableVersion(columns.get(table), storage[table]) for name, table in names.items()}

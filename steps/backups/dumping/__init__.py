@@ -1,0 +1,1 @@
+"""Writes a consistent dump of a running server."""

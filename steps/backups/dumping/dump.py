@@ -1,0 +1,419 @@
+"""Writes a complete backup. One connection dumps the DDL, the others dump rows, and `tiphys.json` is written last."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor, wait
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from importlib.metadata import version
+from typing import Any
+
+from steps.backups.catalog.listing import OPERATOR_REQUESTS
+from steps.backups.catalog.manifest import Manifest
+from steps.backups.catalog.origin import origin_fields
+from steps.backups.dumping.small_files import SmallFiles
+from steps.backups.dumping.snapshot import Snapshot
+from steps.backups.dumping.table_versions import read_table_versions
+from steps.backups.dumping.workers import Reader, ReaderStopped, TableTask, TaskQueue
+from steps.backups.dumping.writer import BackupWriter
+from steps.backups.dumps import ddl_writer, layout
+from steps.backups.dumps.base_names import BaseNames
+from steps.backups.dumps.columns import decoders
+from steps.backups.dumps.histograms import read_histograms
+from steps.backups.dumps.row_reader import TableSource
+from steps.backups.dumps.server_schema import (
+    SchemaInfo,
+    Selection,
+    TableInfo,
+    check_include,
+    read_accounts,
+    read_schemas,
+)
+from steps.backups.dumps.source_settings import SourceSettings, read_settings
+from steps.backups.dumps.stored_columns import read_time_zone
+from steps.backups.encryption import Cipher, Keyring
+from steps.clients.kube.installation import installation_id
+from steps.clients.s3.bucket import Bucket, ObjectExists
+from steps.cluster.restores.scope import read_existing_objects
+from steps.core.errors import Temporary
+from steps.core.log import log, progress
+from steps.core.rate_limit import RateLimiter
+
+Histograms = dict[tuple[str, str], list[layout.Histogram]]
+
+LOCK_CHECK_SECONDS = 60.0
+"""Keepalive interval for the connection that holds the instance lock."""
+
+MIN_CHUNK_BYTES = 4_000_000
+"""Minimum uncompressed chunk size. A small database uses smaller chunks than requested, to keep all readers busy."""
+
+
+@dataclass(frozen=True)
+class DumpOptions:
+    """The name, scope and format of a backup.
+
+    Attributes:
+        pod: Pod of the source server.
+        selection: Schemas and tables to dump.
+        enabled_events: Events that are enabled on the primary, as (schema, name).
+        bytes_per_chunk: Approximate chunk size before compression.
+        keyring: Encryption keys, or None for an unencrypted backup.
+        pace: Called with the size of each block of rows. It may sleep to limit the rate.
+        histograms: The primary's histograms, which a secondary may lack.
+        settings: The primary's settings, or None to record those of the source server.
+        cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+        allow_ddl: Whether to release the instance lock once the definitions are written. DDL on a table that is still
+            to be read then raises `SnapshotLost`.
+    """
+
+    name: str
+    cluster: str
+    namespace: str
+    pod: str
+    selection: Selection
+    enabled_events: frozenset[tuple[str, str]]
+    bytes_per_chunk: int
+    dumper: str = f"tiphys {version('tiphys')}"
+    keyring: Keyring | None = None
+    pace: Callable[[int], None] = RateLimiter(0).acquire
+    histograms: Histograms = field(default_factory=dict)
+    settings: SourceSettings | None = None
+    cluster_spec: dict[str, Any] | None = None
+    allow_ddl: bool = False
+
+
+def write_backup(bucket: Bucket, moment: Snapshot, order: DumpOptions) -> Manifest:
+    """Write a backup of a snapshot.
+
+    If the backup fails, its files are deleted. If some files remain, the folder is still not listed as a finished
+    backup, because `tiphys.json` is missing.
+
+    Raises:
+        Temporary: The server or the bucket is unavailable, or something changed during the backup.
+        StepError: A row or a definition cannot be read.
+    """
+    prefix = layout.backup_prefix(order.name)
+    taken = f"Another backup named {order.name} was started in the same second. Try again."
+    if bucket.keys(prefix):
+        raise Temporary(taken)
+    try:
+        return write_dump(bucket, prefix, moment, order, sealed=True)
+    except ObjectExists as error:
+        raise Temporary(f"{taken} {error}") from error
+
+
+def write_dump(bucket: Bucket, prefix: str, moment: Snapshot, order: DumpOptions, *, sealed: bool = False) -> Manifest:
+    """Write a dump under a bucket prefix.
+
+    This function also raises the errors that are listed for `write_backup`.
+
+    Args:
+        prefix: An unused key prefix, including the trailing slash.
+        sealed: Whether to finish with `tiphys.json`. If false, the result is a plain MySQL Shell dump, and its files
+            are not deleted after a failure.
+
+    Raises:
+        BadParameters: An include pattern matches nothing.
+    """
+    catalog = read_schemas(moment.control, order.selection)
+    check_include(catalog, order.selection, read_existing_objects(moment.control))
+    names = _base_names(catalog)
+    data = sum(table.rows * table.row_bytes for schema in catalog for table in schema.tables)
+    # Use smaller chunks for a small database, so that every reader has work.
+    bytes_per_chunk = min(order.bytes_per_chunk, max(MIN_CHUNK_BYTES, data // (3 * len(moment.readers))))
+    total = sum(table.rows for schema in catalog for table in schema.tables)
+    log("tables-found", tables=sum(len(s.tables) for s in catalog), rows_about=total, bytes_about=data)
+    with progress(f"backup {order.name}", total, "rows") as bar:
+        cipher = Cipher.new(order.keyring, order.name) if sealed and order.keyring else None
+        writer = BackupWriter(bucket, prefix, bar.advance, cipher)
+        try:
+            if sealed:
+                # Reserve the backup's name, because a cluster in another namespace may generate the same name.
+                writer.claim(layout.INSTANCE_SQL)
+            # prune-backups needs the backup's namespace but cannot decrypt @.json, so store it in a marker object.
+            if cipher:
+                writer.mark(f"{OPERATOR_REQUESTS}/{order.name}", layout.dumps(origin_fields(order.namespace)))
+            _write_all(writer, moment, order, catalog, names, bytes_per_chunk)
+            moment.check()
+            manifest = _manifest(writer, moment, order, catalog, names)
+            check_objects(bucket, prefix, manifest)
+            if sealed:
+                writer.end(manifest)
+        except BaseException:
+            log("backup-aborted", backup=order.name)
+            if sealed:
+                writer.give_up()
+            raise
+    writer.unmark()
+    return manifest
+
+
+BaseNameMap = dict[tuple[str, ...], str]
+
+
+def _base_names(catalog: list[SchemaInfo]) -> BaseNameMap:
+    """Return the base name of every schema, table, view and partition."""
+    allocator, names = BaseNames(), BaseNameMap()
+    for schema in catalog:
+        names[(schema.name,)] = allocator.of(schema.name)
+        for name in [*(table.name for table in schema.tables), *schema.views]:
+            names[(schema.name, name)] = allocator.of(schema.name, name)
+        for table in schema.tables:
+            for partition in table.partitions:
+                names[(schema.name, table.name, partition)] = allocator.of(schema.name, table.name, partition)
+    return names
+
+
+def _tasks(catalog: list[SchemaInfo], names: BaseNameMap) -> list[TableTask]:
+    """Return one task for each table, or for each partition of a partitioned table."""
+    return [
+        TableTask(
+            TableSource(schema.name, table.name, tuple(table.stored_columns), table.read_order, part),
+            names[(schema.name, table.name, part) if part else (schema.name, table.name)],
+            rows,
+            table.row_bytes,
+        )
+        for schema in catalog
+        for table in schema.tables
+        for part, rows in (table.partitions or {"": table.rows}).items()
+    ]
+
+
+def _write_all(
+    writer: BackupWriter,
+    snapshot: Snapshot,
+    options: DumpOptions,
+    catalog: list[SchemaInfo],
+    names: BaseNameMap,
+    bytes_per_chunk: int,
+) -> None:
+    work = TaskQueue(_tasks(catalog, names))
+    tables = [(schema.name, table.name) for schema in catalog for table in schema.tables]
+    versions = read_table_versions(snapshot.control, tables) if options.allow_ddl else None
+    readers = [
+        Reader(connection, work, writer, bytes_per_chunk, options.pace, options.pod, versions)
+        for connection in snapshot.readers
+    ]
+    with ThreadPoolExecutor(max_workers=len(readers)) as pool:
+        running = [pool.submit(reader.run) for reader in readers]
+        try:
+            _write_definitions(writer, snapshot, options, catalog, names)
+            if options.allow_ddl:
+                snapshot.unlock()
+            # Check the connection regularly, so that losing it fails the backup at once instead of hours later.
+            while wait(running, LOCK_CHECK_SECONDS).not_done:
+                snapshot.check()
+        except BaseException:
+            work.stop()
+            raise
+    errors = [error for future in running if (error := future.exception()) is not None]
+    if errors:
+        # Raise the root cause rather than the ReaderStopped errors that it triggered.
+        raise next((error for error in errors if not isinstance(error, ReaderStopped)), errors[0])
+
+
+def _write_definitions(
+    writer: BackupWriter, snapshot: Snapshot, options: DumpOptions, catalog: list[SchemaInfo], names: BaseNameMap
+) -> None:
+    connection = snapshot.control
+    header = ddl_writer.Header(snapshot.hostname, snapshot.version.split("-")[0])
+    accounts = read_accounts(connection, options.selection)
+    writer.put(layout.INSTANCE, _instance(snapshot, options, catalog, names, accounts))
+    for name in (layout.INSTANCE_SQL, layout.POST_SQL):
+        writer.put(name, header.of().encode())
+    writer.put(layout.USERS_SQL, ddl_writer.users(connection, header, accounts).encode())
+    histograms = read_histograms(connection) | options.histograms
+    multifile = _has_libraries(catalog)
+    with SmallFiles(writer.put) as files:
+        for schema in catalog:
+            _write_schema(files, connection, header, options, schema, names, histograms, multifile=multifile)
+
+
+def _has_libraries(catalog: list[SchemaInfo]) -> bool:
+    """Return whether the dump needs several DDL files per schema, a format that MySQL Shell reads since 9.3."""
+    return any(schema.libraries for schema in catalog)
+
+
+def _write_schema(
+    files: SmallFiles,
+    connection: Any,
+    header: ddl_writer.Header,
+    options: DumpOptions,
+    schema: SchemaInfo,
+    names: BaseNameMap,
+    histograms: Histograms,
+    *,
+    multifile: bool,
+) -> None:
+    base, name = names[(schema.name,)], schema.name
+    metadata = layout.Schema(
+        schema=name,
+        tables=[table.name for table in schema.tables],
+        views=schema.views,
+        events=schema.events,
+        functions=schema.functions,
+        procedures=schema.procedures,
+        basenames={item: names[(name, item)] for item in [*(t.name for t in schema.tables), *schema.views]},
+        libraries=schema.libraries,
+        multifile=multifile,
+    )
+    files.put(f"{base}.json", metadata.dump())
+    enabled = frozenset(event for owner, event in options.enabled_events if owner == name)
+    texts = ddl_writer.schema_files(connection, header, schema, enabled, multifile=multifile)
+    for suffix, text in texts.items():
+        files.put(f"{base}.{suffix}", text.encode())
+    for table in schema.tables:
+        _write_table(files, connection, header, table, names, histograms)
+    for view in schema.views:
+        base = names[(name, view)]
+        files.put(f"{base}.pre.sql", ddl_writer.view_placeholder(connection, header, name, view).encode())
+        files.put(f"{base}.sql", ddl_writer.view(connection, header, name, view).encode())
+
+
+def _write_table(
+    files: SmallFiles,
+    connection: Any,
+    header: ddl_writer.Header,
+    table: TableInfo,
+    names: BaseNameMap,
+    histograms: Histograms,
+) -> None:
+    schema, name = table.schema, table.name
+    base = names[(schema, name)]
+    if table.engine.upper() != "INNODB":
+        log("table-not-consistent", table=f"{schema}.{name}", engine=table.engine)
+    definition = ddl_writer.table(connection, header, schema, name)
+    time_zone, mixed = read_time_zone(connection, schema, name, definition)
+    metadata = layout.Table(
+        schema=schema,
+        table=name,
+        columns=[column.name for column in table.stored_columns],
+        decode=decoders(table.stored_columns),
+        triggers=table.triggers,
+        key=table.key,
+        partitions=list(table.partitions),
+        basenames={part: names[(schema, name, part)] for part in table.partitions},
+        histograms=histograms.get((schema, name), []),
+        time_zone=time_zone,
+        mixed_columns=mixed,
+    )
+    files.put(f"{base}.json", metadata.dump())
+    files.put(f"{base}.sql", definition.encode())
+    if table.triggers:
+        text = ddl_writer.triggers(connection, header, schema, name, table.triggers)
+        files.put(f"{base}.triggers.sql", text.encode())
+
+
+def _instance(
+    snapshot: Snapshot,
+    options: DumpOptions,
+    catalog: list[SchemaInfo],
+    names: BaseNameMap,
+    accounts: list[tuple[str, str]],
+) -> bytes:
+    version_number = snapshot.version.split("-")[0]
+    with_libraries = _has_libraries(catalog) * [
+        {
+            "id": layout.MULTIFILE,
+            "description": "Libraries, events and routines of a schema are in files of their own.",
+            "versionRequired": "9.3.0",
+        }
+    ]
+    return layout.dumps(
+        {
+            "dumper": f"{options.dumper} - for MySQL {version_number}",
+            "version": layout.VERSION,
+            "origin": "dumpInstance",
+            **origin_fields(options.namespace),
+            "options": {"bytesPerChunk": str(options.bytes_per_chunk), "threads": len(snapshot.readers)},
+            "schemas": [schema.name for schema in catalog],
+            "basenames": {schema.name: names[(schema.name,)] for schema in catalog},
+            "users": [ddl_writer.account_literal(account) for account in accounts],
+            "defaultCharacterSet": "utf8mb4",
+            "tzUtc": True,
+            "bytesPerChunk": options.bytes_per_chunk,
+            "user": snapshot.user,
+            "hostname": snapshot.hostname,
+            "server": snapshot.hostname,
+            "serverVersion": snapshot.version,
+            "binlogFile": snapshot.binlog_file,
+            "binlogPosition": snapshot.binlog_position,
+            "gtidExecuted": snapshot.gtid_executed,
+            "gtidExecutedInconsistent": False,
+            "consistent": True,
+            "targetVersion": version_number,
+            "partialRevokes": snapshot.partial_revokes,
+            "compatibilityOptions": [],
+            "capabilities": [
+                {
+                    "id": "partition_awareness",
+                    "description": "Each partition is dumped as a table of its own.",
+                    "versionRequired": "8.0.27",
+                },
+                *with_libraries,
+            ],
+            "checksum": False,
+            "begin": f"{snapshot.begin:%Y-%m-%d %H:%M:%S}",
+            **({"hasLibraryDdl": True} if with_libraries else {}),
+        }
+    )
+
+
+def _manifest(
+    writer: BackupWriter, snapshot: Snapshot, options: DumpOptions, catalog: list[SchemaInfo], names: BaseNameMap
+) -> Manifest:
+    """Write MySQL Shell's completion marker, and return the manifest for `tiphys.json`."""
+    owner = {}
+    for schema in catalog:
+        for table in schema.tables:
+            for part in table.partitions or [""]:
+                base = names[(schema.name, table.name, part) if part else (schema.name, table.name)]
+                owner[base] = (schema.name, table.name)
+    rows = {schema.name: {table.name: 0 for table in schema.tables} for schema in catalog}
+    sizes = {schema.name: {table.name: 0 for table in schema.tables} for schema in catalog}
+    lengths: dict[str, int] = {}
+    for name, file in writer.files.items():
+        if chunk := layout.parse_chunk_name(name):
+            schema_name, table_name = owner[chunk.base]
+            rows[schema_name][table_name] += file.rows or 0
+            sizes[schema_name][table_name] += file.data_bytes or 0
+            lengths[name] = file.data_bytes or 0
+    end = datetime.now(UTC)
+    writer.put(layout.DONE, layout.Done(f"{end:%Y-%m-%d %H:%M:%S}", sizes, rows, lengths).dump())
+    manifest = Manifest(
+        name=options.name,
+        cluster=options.cluster,
+        namespace=options.namespace,
+        server=snapshot.server,
+        pod=options.pod,
+        server_version=snapshot.version,
+        gtid_executed=snapshot.gtid_executed,
+        begin=snapshot.begin.isoformat(timespec="seconds"),
+        end=end.isoformat(timespec="seconds"),
+        tables=rows,
+        keyless=[f"{s.name}.{t.name}" for s in catalog for t in s.tables if not t.has_key],
+        files=dict(writer.files),
+        encryption=writer.cipher.description if writer.cipher else None,
+        program=f"tiphys {version('tiphys')}",
+        include=options.selection.include,
+        exclude=options.selection.exclude,
+        omitted=tuple(f"{schema.name}.{view}" for schema in catalog for view in schema.broken_views),
+        settings=options.settings or read_settings(snapshot.control),
+        cluster_spec=options.cluster_spec,
+        owner=installation_id(),
+    )
+    for base in owner:
+        manifest.chunks(base)
+    return manifest
+
+
+def check_objects(bucket: Bucket, prefix: str, manifest: Manifest) -> None:
+    """Raise Temporary if a file in the manifest is missing from the bucket or has the wrong size."""
+    sizes = bucket.keys(prefix)
+    wrong = [name for name, file in manifest.files.items() if sizes.get(prefix + name) != file.size]
+    if wrong:
+        raise Temporary(
+            f"{len(wrong)} objects of backup {manifest.name} are missing from the bucket or have the wrong size, "
+            f"for example {wrong[0]}."
+        )

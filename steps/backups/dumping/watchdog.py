@@ -1,0 +1,145 @@
+"""Ends a snapshot whose locks stop an applier, another runbook or a switchover.
+
+A secondary applies transactions in order, so it applies nothing while one DDL statement waits for a lock.
+"""
+
+from __future__ import annotations
+
+import secrets
+import threading
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any, NamedTuple
+
+from steps.clients.mysql.connection import WORKFLOW_ATTRIBUTE, Credentials, query, session
+from steps.cluster.operator.accounts import is_internal
+from steps.cluster.primary_change import is_primary_lost, is_switching_over
+from steps.core.errors import StepError, Temporary
+
+BLOCKED_SECONDS = 10.0
+"""Maximum time that a snapshot may block an applier, or DDL that other clients queue behind."""
+CHECK_SECONDS = 0.5
+
+# An applier's wait is attributed to the snapshot if it has no lock request: in FLUSH TABLES, or if the Performance
+# Schema's instrument for metadata locks is disabled.
+_WAITERS = f"""
+SELECT t.name RLIKE '^thread/sql/(replica|slave)_' AS applier, w.lock_type, t.processlist_user, a.attr_name
+FROM performance_schema.threads t
+LEFT JOIN performance_schema.metadata_locks w ON w.owner_thread_id = t.thread_id AND w.lock_status = 'PENDING'
+LEFT JOIN performance_schema.session_connect_attrs a
+  ON a.processlist_id = t.processlist_id AND a.attr_name = '{WORKFLOW_ATTRIBUTE}'
+WHERE t.processlist_id IN ({{waiting}}) AND (
+  w.lock_type IS NULL AND t.name RLIKE '^thread/sql/(replica|slave)_' OR EXISTS (
+    SELECT 1 FROM performance_schema.metadata_locks h
+    JOIN performance_schema.threads holder ON holder.thread_id = h.owner_thread_id
+    WHERE holder.processlist_id IN ({{holders}}) AND h.object_type = w.object_type
+      AND h.object_schema <=> w.object_schema AND h.object_name <=> w.object_name))
+"""
+_WAITING = (
+    "SELECT processlist_id FROM performance_schema.threads"
+    " WHERE processlist_state RLIKE '^Waiting for .*(lock|flush)$' AND processlist_id IS NOT NULL"
+)
+
+
+class SnapshotLost(Temporary):
+    """A snapshot was given up because of DDL or a change of the primary."""
+
+
+class Waiter(NamedTuple):
+    """A session that waits for a lock. `is_maintenance` is true for a runbook's step and for the operator."""
+
+    is_applier: bool
+    is_maintenance: bool
+    is_exclusive: bool
+
+
+def read_waiters(connection: Any, holders: Collection[int]) -> list[Waiter]:
+    """Return the other sessions that wait for an object on which the sessions `holders` have a lock."""
+    waiting = {int(row[0]) for row in query(connection, _WAITING)} - set(holders)
+    if not waiting or not holders:
+        return []
+    sql = _WAITERS.format(waiting=", ".join(map(str, waiting)), holders=", ".join(map(str, holders)))
+    return [
+        Waiter(bool(applier), bool(workflow) or is_internal(str(user)), lock_type == "EXCLUSIVE")
+        for applier, lock_type, user, workflow in query(connection, sql)
+    ]
+
+
+def mark_sessions(connections: Iterable[Any]) -> Callable[[Any], list[int]]:
+    """Return a function that finds these connections' IDs. Stored IDs would be wrong after a restart of the server."""
+    lookups = []
+    for connection in connections:
+        name = f"tiphys.snapshot.{secrets.token_hex(8)}"
+        query(connection, "DO GET_LOCK(%s, 0)", [name])
+        lookups.append(f"IS_USED_LOCK('{name}')")
+    return lambda other: [int(number) for number in query(other, f"SELECT {', '.join(lookups)}")[0] if number]
+
+
+@contextmanager
+def in_background(work: Callable[[threading.Event], None]) -> Iterator[None]:
+    """Run `work` in a thread. It must return when the event is set, which happens at the end of the block."""
+    stopped = threading.Event()
+    threading.Thread(target=work, args=(stopped,), daemon=True).start()
+    try:
+        yield
+    finally:
+        stopped.set()
+
+
+@contextmanager
+def watch_snapshot(
+    address: str, port: int, credentials: Credentials, what: str, sessions: Callable[[Any], Collection[int]]
+) -> Iterator[Callable[[], None]]:
+    """Kill a snapshot's sessions if they block the server. Yield a function that raises SnapshotLost if that happened.
+
+    Args:
+        sessions: Returns the IDs of the snapshot's sessions, given a connection to the server.
+
+    Raises:
+        SnapshotLost: The block failed after the sessions were killed.
+    """
+    import mysql.connector
+
+    reasons: list[str] = []
+
+    def check() -> None:
+        if reasons:
+            raise SnapshotLost(f"The snapshot of {what} was ended because {reasons[0]}. Run it again.")
+
+    def watch(connection: Any, stopped: threading.Event) -> None:
+        unblocked_at = time.monotonic()
+        while not stopped.wait(CHECK_SECONDS):
+            holders = sessions(connection)
+            waiters = [waiter for waiter in read_waiters(connection, holders) if any(waiter)]
+            if not waiters:
+                unblocked_at = time.monotonic()
+            if holders and (reason := _reason_to_end(connection, waiters, time.monotonic() - unblocked_at)):
+                reasons.append(reason)
+                for holder in holders:
+                    with suppress(mysql.connector.DatabaseError):  # The session may have ended already.
+                        query(connection, f"KILL {holder:d}")
+                return
+
+    def run(stopped: threading.Event) -> None:
+        while not stopped.wait(CHECK_SECONDS):
+            # Reconnect after an error, because the snapshot's own connections may have survived it.
+            with suppress(StepError), session(address, port, credentials, read_timeout=5) as connection:
+                watch(connection, stopped)
+
+    with in_background(run):
+        try:
+            yield check
+        except (StepError, mysql.connector.Error):
+            check()
+            raise
+
+
+def _reason_to_end(connection: Any, waiters: list[Waiter], blocked_seconds: float) -> str:
+    if is_switching_over(connection):
+        return "a switchover must not wait for its transactions"
+    if any(waiter.is_maintenance for waiter in waiters):
+        return "another runbook or the operator waits for one of its locks"
+    if waiters and is_primary_lost(connection):
+        return "it blocks the applier and the primary was lost"
+    return f"it blocked DDL for {BLOCKED_SECONDS:.0f} s" if blocked_seconds > BLOCKED_SECONDS else ""

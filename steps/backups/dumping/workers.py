@@ -1,0 +1,213 @@
+"""The reader threads of a backup and their task queue, which serves the largest tables and chunks first."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import count
+from threading import Condition
+from typing import Any
+
+from steps.backups.dumping.split_table import can_split, split_table
+from steps.backups.dumping.table_versions import TableLocks, Versions, table_changed
+from steps.backups.dumping.writer import BackupWriter
+from steps.backups.dumps.key_ranges import KeyRange
+from steps.backups.dumps.layout import Chunk
+from steps.backups.dumps.row_reader import Block, TableSource, read_rows
+from steps.clients.mysql.connection import refuses_statement, translate_error
+from steps.core.errors import StepError
+
+SMALL_TASK_BYTES = 500_000
+"""Size above which a reader first releases the locks of its earlier tasks, because the task may take long."""
+
+_TABLE_DEFINITION_CHANGED = 1412
+
+
+class ReaderStopped(StepError):
+    """A reader stopped because another thread failed."""
+
+
+@dataclass(frozen=True)
+class TableTask:
+    """A table or partition that has not been split yet. `rows` and `row_bytes` are estimates."""
+
+    source: TableSource
+    base: str
+    rows: int
+    row_bytes: int
+
+    @property
+    def weight(self) -> int:
+        """Estimated size in bytes."""
+        return self.rows * self.row_bytes
+
+
+@dataclass(frozen=True)
+class ChunkTask:
+    """A chunk that is defined by a key range."""
+
+    source: TableSource
+    chunk: Chunk
+    keys: KeyRange
+    weight: int
+
+
+Task = TableTask | ChunkTask
+
+
+class TaskQueue:
+    """A thread-safe priority queue of table tasks and the chunk tasks that they are split into.
+
+    `stopped` is set if a thread fails.
+    """
+
+    def __init__(self, tasks: list[TableTask]) -> None:
+        self._sequence = count()
+        self._pending: list[tuple[int, int, Task]] = []
+        self._splitting = 0
+        self._changed = Condition()
+        self.stopped = False
+        for task in tasks:
+            self.add(task)
+
+    @property
+    def is_empty(self) -> bool:
+        return not self._pending
+
+    def add(self, task: Task) -> None:
+        with self._changed:
+            heapq.heappush(self._pending, (-task.weight, next(self._sequence), task))
+            self._changed.notify()
+
+    def take(self) -> Task | None:
+        """Return the largest pending task, or None if all tasks are done or a thread has failed.
+
+        A caller that receives a `TableTask` must call `cut` once it has finished splitting the table.
+        """
+        with self._changed:
+            self._changed.wait_for(lambda: self.stopped or self._pending or not self._splitting)
+            if self.stopped or not self._pending:
+                return None
+            task = heapq.heappop(self._pending)[2]
+            self._splitting += isinstance(task, TableTask)
+            return task
+
+    def cut(self) -> None:
+        """Signal that all chunk tasks of a table have been queued."""
+        with self._changed:
+            self._splitting -= 1
+            self._changed.notify_all()
+
+    def stop(self) -> None:
+        """Make all threads stop at their next block of rows."""
+        with self._changed:
+            self.stopped = True
+            self._changed.notify_all()
+
+
+class Reader:
+    """Reads rows over one connection and writes them as chunks.
+
+    Args:
+        connection: A connection in the snapshot.
+        work: Queue shared by all readers.
+        bytes_per_chunk: Approximate chunk size before compression.
+        pace: Called with the size of each block of rows. It may sleep to limit the rate.
+        where: Name of the source server, for error messages.
+        versions: The tables' versions in the snapshot. With them, DDL can run on tables that are not being read.
+    """
+
+    def __init__(
+        self,
+        connection: Any,
+        work: TaskQueue,
+        writer: BackupWriter,
+        bytes_per_chunk: int,
+        pace: Callable[[int], None],
+        where: str,
+        versions: Versions | None = None,
+    ) -> None:
+        self.connection, self.work, self.writer = connection, work, writer
+        self.bytes_per_chunk, self.pace, self.where = bytes_per_chunk, pace, where
+        self._locks = TableLocks(connection, versions) if versions else None
+
+    def run(self) -> None:
+        """Process tasks until the queue is empty. An error also stops the other readers.
+
+        Raises:
+            Temporary: The server or the bucket is unavailable.
+            StepError: Rows cannot be read.
+        """
+        import mysql.connector
+
+        task: Task | None = None
+        try:
+            while (task := self.work.take()) is not None:
+                if self._locks:
+                    self._process_beside_ddl(task, self._locks)
+                else:
+                    self._process(task)
+            if self._locks and not self.work.stopped:
+                self._locks.release()
+        except mysql.connector.Error as error:
+            self.work.stop()
+            context = f"{self.where}, table {task.source.title}" if task else self.where
+            raise translate_error(error, context, "of the backup") from error
+        except BaseException:
+            self.work.stop()
+            raise
+
+    def _process_beside_ddl(self, task: Task, locks: TableLocks) -> None:
+        import mysql.connector
+
+        table = (task.source.schema, task.source.table)
+        if task.weight > SMALL_TASK_BYTES:
+            locks.release()
+        locks.add(table)
+        try:
+            self._process(task)
+        except mysql.connector.Error as error:
+            if error.errno == _TABLE_DEFINITION_CHANGED:
+                raise table_changed(table) from error
+            if refuses_statement(error):
+                locks.release()  # Report DDL as the cause if there was any.
+            raise
+        locks.release(only_if_due=not self.work.is_empty)
+
+    def _process(self, task: Task) -> None:
+        if isinstance(task, ChunkTask):
+            self.writer.chunk(
+                task.chunk, self._rows(task.source, task.keys), _keys_for_manifest(task.source, task.keys)
+            )
+        elif can_split(task.source):
+            self._split(task)
+        else:
+            self.work.cut()
+            whole = task.source.whole
+            rows, manifest_keys = self._rows(task.source, whole), _keys_for_manifest(task.source, whole)
+            self.writer.chunks(task.base, rows, self.bytes_per_chunk, manifest_keys)
+
+    def _split(self, task: TableTask) -> None:
+        ranges = split_table(self.connection, task.source, task.rows, task.row_bytes, self.bytes_per_chunk)
+        number, (keys, rows) = 0, next(ranges)
+        for next_keys, next_rows in ranges:
+            if self.work.stopped:
+                raise ReaderStopped("Another connection of this backup failed.")
+            self.work.add(ChunkTask(task.source, Chunk(task.base, number, False), keys, rows * task.row_bytes))
+            number, keys, rows = number + 1, next_keys, next_rows
+        weight = rows * task.row_bytes if number else task.weight
+        self.work.add(ChunkTask(task.source, Chunk(task.base, number, True), keys, weight))
+        self.work.cut()
+
+    def _rows(self, source: TableSource, keys: KeyRange) -> Iterator[Block]:
+        for block in read_rows(self.connection, source, keys):
+            if self.work.stopped:
+                raise ReaderStopped("Another connection of this backup failed.")
+            self.pace(len(block.data))
+            yield block
+
+
+def _keys_for_manifest(source: TableSource, keys: KeyRange) -> KeyRange | None:
+    """Return the key range to record in the manifest, or None if the rows are not in key order."""
+    return keys if source.key else None

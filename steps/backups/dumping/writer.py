@@ -1,0 +1,217 @@
+"""Writes the files of a backup, compressing chunks as they stream and recording sizes and checksums."""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+import threading
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import replace
+
+import zstandard
+
+from steps.backups.catalog.manifest import MANIFEST, File, Manifest
+from steps.backups.dumps.chunk_index import SUFFIX, ChunkIndex
+from steps.backups.dumps.key_ranges import KeyRange
+from steps.backups.dumps.layout import Chunk
+from steps.backups.dumps.row_reader import Block
+from steps.backups.encryption import Cipher
+from steps.clients.s3.bucket import Bucket, ObjectExists, Upload
+from steps.core.errors import StepError
+from steps.core.log import log
+
+COMPRESSION_LEVEL = 1
+"""The zstd level that MySQL Shell also uses. Higher levels cost more time than they save."""
+
+
+class BackupWriter:
+    """A thread-safe writer for the files of one backup. It records a manifest entry for each file.
+
+    Args:
+        prefix: Key prefix of the backup, including the trailing slash.
+        advance: Progress callback that receives the number of rows written.
+        cipher: Cipher for all files, or None for an unencrypted backup.
+
+    Attributes:
+        files: Manifest entries of the completed files, by name.
+    """
+
+    def __init__(
+        self, bucket: Bucket, prefix: str, advance: Callable[[int], None], cipher: Cipher | None = None
+    ) -> None:
+        self.bucket, self.prefix, self.files = bucket, prefix, dict[str, File]()
+        self.cipher = cipher
+        self._advance, self._ending = advance, False
+        self._marker = ""
+        self._lock = threading.Lock()
+
+    def put(self, name: str, content: bytes) -> None:
+        if self.cipher:
+            content = self.cipher.seal(name, content)
+        self.bucket.put(self.prefix + name, content)
+        self._record(name, File(len(content), hashlib.sha256(content).hexdigest()))
+
+    def claim(self, name: str) -> None:
+        """Reserve the backup's name by creating a placeholder for one of its files, which is overwritten later.
+
+        Raises:
+            ObjectExists: Another backup has already created the file. That backup's files are not changed.
+        """
+        content = f"-- {secrets.token_hex(16)}\n".encode()
+        self.bucket.put_new(self.prefix + name, content, placeholder=True)
+        self._record(name, File(len(content), hashlib.sha256(content).hexdigest()))
+
+    def mark(self, key: str, content: bytes) -> None:
+        """Write a marker object that shows the backup is unfinished.
+
+        The marker is unencrypted and is stored outside the backup's folder.
+        """
+        self._marker = key
+        self.bucket.put(key, content)
+
+    def unmark(self) -> None:
+        if self._marker:
+            with suppress(StepError):  # A leftover marker is harmless, so ignore a failure to delete it.
+                self.bucket.delete(self._marker)
+
+    def chunk(self, chunk: Chunk, blocks: Iterable[Block], keys: KeyRange | None = None) -> None:
+        """Write one chunk with a known number. `keys` is its key range if the rows are in key order."""
+        stream = _ChunkStream(self, chunk, keys)
+        try:
+            for block in blocks:
+                stream.write(block)
+            stream.finish(chunk)
+        except BaseException:
+            stream.upload.abort()
+            raise
+
+    def chunks(self, base: str, blocks: Iterable[Block], bytes_per_chunk: int, keys: KeyRange | None = None) -> None:
+        """Write an unknown number of rows, starting new chunks as needed.
+
+        If the rows are in primary key order, `keys` is their overall key range.
+
+        The last chunk is marked by ``@@`` in its file name, but a file cannot be renamed once its upload has started.
+        If the upload of the final rows has already started, an empty chunk is therefore added to carry that mark.
+        """
+        number = rows = 0
+
+        def next_stream(last: bool) -> _ChunkStream:
+            return _ChunkStream(self, Chunk(base, number, last), replace(keys, offset=rows) if keys else None)
+
+        stream = next_stream(False)
+        try:
+            for block in blocks:
+                if stream.length >= bytes_per_chunk:
+                    rest = stream.end_row(block)
+                    if stream.whole:
+                        stream.finish(Chunk(base, number, False))
+                        number, rows = number + 1, rows + stream.rows
+                        stream = next_stream(False)
+                    block = rest
+                stream.write(block)
+            if stream.upload.begun:
+                stream.finish(Chunk(base, number, False))
+                number, rows = number + 1, rows + stream.rows
+                stream = next_stream(True)
+            stream.finish(Chunk(base, number, True))
+        except BaseException:
+            stream.upload.abort()
+            raise
+
+    def upload(self, name: str) -> Upload:
+        """Start the upload of one file. Its name can be changed until the first part is sent."""
+        cipher = self.cipher
+        sealer = (lambda key: cipher.sealer(key.removeprefix(self.prefix))) if cipher else None
+        return Upload(self.bucket, self.prefix + name, sealer)
+
+    def finish(self, upload: Upload, data_bytes: int) -> None:
+        """Complete an upload, and record the file with its uncompressed size."""
+        upload.finish()
+        self._record(upload.key.removeprefix(self.prefix), File(upload.size, upload.sha256, data_bytes=data_bytes))
+
+    def end(self, manifest: Manifest) -> None:
+        """Write ``tiphys.json``, which completes the backup. Raise ObjectExists if a different one already exists."""
+        content = manifest.dump()
+        if self.cipher:
+            content = self.cipher.seal_manifest(content)
+        self._ending = True
+        try:
+            self.bucket.put_new(self.prefix + MANIFEST, content)
+        except ObjectExists:
+            self._ending = False
+            raise
+
+    def give_up(self) -> None:
+        """Delete the files written so far. Any that S3 fails to delete are logged and left in place.
+
+        A write of ``tiphys.json`` that appeared to fail may have succeeded, so that file is deleted first. If this
+        deletion fails, the other files are kept, because the backup may be listed as complete.
+        """
+        names = [MANIFEST] * self._ending + list(self.files)
+        for done, name in enumerate(names):
+            try:
+                self.bucket.delete(self.prefix + name)
+            except StepError as error:
+                # Stop at the first failure, because each remaining deletion would probably be slow and fail too.
+                log("files-not-removed", prefix=self.prefix, files=len(names) - done, reason=str(error))
+                return
+        self.unmark()
+        log("files-removed", prefix=self.prefix, files=len(names))
+
+    def count(self, rows: int) -> None:
+        with self._lock:
+            self._advance(rows)
+
+    def _record(self, name: str, file: File) -> None:
+        with self._lock:
+            self.files[name] = file
+
+
+class _ChunkStream:
+    def __init__(self, writer: BackupWriter, chunk: Chunk, keys: KeyRange | None = None) -> None:
+        self.writer, self.keys = writer, keys
+        self.upload = writer.upload(chunk.file)
+        self.index = ChunkIndex()
+        self.rows = 0
+        self.whole = True
+        self._sha256 = hashlib.sha256()
+        self._compressor = zstandard.ZstdCompressor(level=COMPRESSION_LEVEL).compressobj()
+
+    @property
+    def length(self) -> int:
+        """Uncompressed bytes written so far."""
+        return self.index.length
+
+    def end_row(self, block: Block) -> Block:
+        """Complete a partly written row with the first bytes of `block`, and return the rest of the block.
+
+        Afterwards, `whole` is true if the row is complete.
+        """
+        if self.whole or not block.rows:
+            return block
+        # Newlines in values are escaped, so the first newline ends the row.
+        end = bytes(block.data).index(b"\n") + 1
+        self.write(Block(block.data[:end], 1))
+        return Block(block.data[end:], block.rows - 1)
+
+    def write(self, block: Block) -> None:
+        if not len(block.data):
+            return
+        self.whole = block.data[-1] == ord("\n")
+        self.upload.write(self._compressor.compress(block.data))
+        self._sha256.update(block.data)
+        self.index.add(block.data)
+        self.rows += block.rows
+        self.writer.count(block.rows)
+
+    def finish(self, chunk: Chunk) -> None:
+        """Complete the upload under the file name of `chunk`, and write the chunk's ``.idx`` file."""
+        self.upload.key = self.upload.key if self.upload.begun else self.writer.prefix + chunk.file
+        self.upload.write(self._compressor.flush())
+        self.upload.finish()
+        name = self.upload.key.removeprefix(self.writer.prefix)
+        keys = None if self.keys is None else self.keys.to_json()
+        upload, data_sha256 = self.upload, self._sha256.hexdigest()
+        self.writer._record(name, File(upload.size, upload.sha256, self.rows, self.length, data_sha256, keys))
+        self.writer.put(name + SUFFIX, self.index.dump())

@@ -1,0 +1,1 @@
+"""The format of a dump, which is MySQL Shell's dump format."""

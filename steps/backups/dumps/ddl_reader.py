@@ -1,0 +1,210 @@
+"""Parses the SQL files of a dump into statements, and extracts table properties from CREATE TABLE.
+
+Files must be split on the client, because the server takes one statement at a time and ``DELIMITER`` is a command of
+the mysql client.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from steps.clients.mysql.connection import unquoted
+
+CREATE_SCHEMA = re.compile(r"CREATE\s+(?:DATABASE|SCHEMA)\b", re.IGNORECASE)
+_SINGLE, _DOUBLE = r"""'[^'\\]*(?:\\.[^'\\]*)*'""", r'''"[^"\\]*(?:\\.[^"\\]*)*"'''
+_DOLLARS = r"(?<![\w$])\$(?P<tag>\w*)\$.*?\$(?P=tag)\$"
+"""A dollar-quoted string, ``$$ ... $$`` or ``$TAG$ ... $TAG$``, as used for JavaScript. It has no escapes."""
+_COMMENT = r"/\*(?![!+]).*?\*/|(?:--(?=\s|\Z)|\#)[^\n]*"
+
+
+def _skipped(single: str, double: str) -> re.Pattern[str]:
+    return re.compile(f"(?P<literal>{single}|{double}|`[^`]*`|{_DOLLARS})|(?P<comment>{_COMMENT})", re.DOTALL)
+
+
+_SKIPPED = _skipped(_SINGLE, _DOUBLE)
+_BY_MODE = {"ANSI_QUOTES": _skipped(_SINGLE, '"[^"]*"'), "NO_BACKSLASH_ESCAPES": _skipped("'[^']*'", '"[^"]*"')}
+"""Regular expressions that match literals and comments, by SQL mode.
+
+NO_BACKSLASH_ESCAPES takes precedence if ANSI_QUOTES is also set.
+"""
+_MODE = re.compile(r"(?:/\*!\d*\s*)?SET\s+(?:SESSION\s+)?sql_mode\s*=\s*(.*)", re.IGNORECASE | re.DOTALL)
+_DELIMITER = re.compile(r"[ \t]*DELIMITER[ \t]+(\S+)[^\n]*(?:\n|\Z)", re.IGNORECASE)
+_BEGIN = re.compile(r"-- begin ([a-z ]+?) (['`\"].*)")
+_END = re.compile(r"-- end ")
+_AFTER_PROGRAM = re.compile(r"\s*(?:DELIMITER ;|/\*!\d+ SET |\Z)", re.IGNORECASE)
+"""Matches what can follow a stored program in a dump: ``DELIMITER ;``, a SET statement or the end of the file."""
+
+
+@dataclass(frozen=True)
+class Statement:
+    """One statement of an SQL file.
+
+    Attributes:
+        sql: Statement text without the delimiter.
+        kind: Type of the enclosing ``-- begin`` section, such as "event", "user" or "grants", or empty.
+        name: Object name from the section's comment, or empty.
+    """
+
+    sql: str
+    kind: str = ""
+    name: str = ""
+
+
+def statements(text: str) -> Iterator[Statement]:
+    """Yield a file's statements in order. Comments between statements are dropped, and those inside are kept.
+
+    The parser tracks SET sql_mode statements, because the SQL mode determines whether a backslash escapes a quote.
+    """
+    delimiter, kind, name, mode = ";", "", "", _SKIPPED
+    position, parts = 0, list[str]()
+    while position < len(text):
+        if not parts:
+            # Between statements, skip whitespace, comments and client commands.
+            if text[position].isspace():
+                position += 1
+                continue
+            if match := _at_line_start(text, position):
+                delimiter, position = match.group(1), match.end()
+                continue
+            skipped = mode.match(text, position)
+            if skipped and skipped.lastgroup == "comment":
+                if section := _BEGIN.match(skipped.group()):
+                    kind, name = section.group(1), section.group(2)
+                elif _END.match(skipped.group()):
+                    kind, name = "", ""
+                position = skipped.end()
+                continue
+        if text.startswith(delimiter, position):
+            if sql := "".join(parts).strip():
+                yield Statement(sql, kind, name)
+                if match := _MODE.match(sql):
+                    mode = _mode(match.group(1))
+            position, parts = position + len(delimiter), []
+            continue
+        if skipped := mode.match(text, position):
+            token = skipped.group()
+            if delimiter != ";" and skipped.lastgroup == "comment" and _AFTER_PROGRAM.match(text, skipped.end()):
+                # If a routine ends in a line comment, the statement delimiter is inside the comment. Strip it off.
+                token = token.removesuffix(delimiter)
+            parts.append(token)
+            position += len(token)
+            continue
+        end = _plain_end(text, position, delimiter)
+        parts.append(text[position:end])
+        position = end
+    if sql := "".join(parts).strip():
+        yield Statement(sql, kind, name)
+
+
+def _mode(value: str) -> re.Pattern[str]:
+    """Return the regular expression that matches literals and comments under the given `sql_mode`.
+
+    If the mode is set from a variable, the default mode is assumed.
+    """
+    return next((pattern for name, pattern in reversed(_BY_MODE.items()) if name in value.upper()), _SKIPPED)
+
+
+def _at_line_start(text: str, position: int) -> re.Match[str] | None:
+    line = text.rfind("\n", 0, position) + 1
+    return _DELIMITER.match(text, line) if not text[line:position].strip() else None
+
+
+def _plain_end(text: str, position: int, delimiter: str) -> int:
+    """Return the first index after `position` at which a literal, a comment or a delimiter may start."""
+    special = re.compile(r"['\"`#/$-]|" + re.escape(delimiter))
+    match = special.search(text, position + 1)
+    return match.start() if match else len(text)
+
+
+@dataclass(frozen=True, slots=True)
+class TableShape:
+    """The table properties that must be known before its rows are loaded.
+
+    Attributes:
+        has_key: Whether the table has a primary key, or a unique key on full NOT NULL columns, as Group Replication
+            requires.
+        engine: Storage engine, as written in the statement.
+    """
+
+    has_key: bool
+    engine: str
+
+
+_COLUMN = re.compile(r"\s*(`(?:[^`]|``)*`)\s+(.*)")
+_UNIQUE = re.compile(r"\s*UNIQUE KEY `(?:[^`]|``)*` (\(.*)")
+_PARTS = re.compile(r"\((`(?:[^`]|``)*`(?: DESC)?(?:,`(?:[^`]|``)*`(?: DESC)?)*)\)")
+_NAME = re.compile(r"`(?:[^`]|``)*`")
+_ENGINE = re.compile(r"\bENGINE\s*=\s*(\w+)", re.IGNORECASE)
+
+
+def create_table(text: str) -> str | None:
+    """Return the CREATE TABLE statement in a table's SQL file, or None if there is none."""
+    matches = (s.sql for s in statements(text) if re.match(r"CREATE\s+TABLE\b", s.sql, re.IGNORECASE))
+    return next(matches, None)
+
+
+def table_shape(sql: str) -> TableShape:
+    """Parse a CREATE TABLE statement in ``SHOW CREATE TABLE`` format, with one column or key per line."""
+    bare = _strip_literals(sql)
+    not_null: set[str] = set()
+    unique: list[set[str]] = []
+    primary = False
+    for line in bare.splitlines()[1:]:
+        if column := _COLUMN.match(line):
+            definition = column.group(2)
+            # Skip virtual columns, because Group Replication cannot use a unique key on them as a primary key.
+            if "NOT NULL" in definition and " VIRTUAL" not in definition:
+                not_null.add(column.group(1))
+            primary = primary or " PRIMARY KEY" in definition
+        elif line.lstrip().startswith("PRIMARY KEY"):
+            primary = True
+        elif (key := _UNIQUE.match(line)) and (full_columns := _PARTS.match(key.group(1))):
+            unique.append(set(_NAME.findall(full_columns.group(1))))
+    engine = _ENGINE.findall(bare)
+    return TableShape(primary or any(columns <= not_null for columns in unique), engine[-1] if engine else "InnoDB")
+
+
+_ENUM = re.compile(r"\s*(`(?:[^`]|``)*`) enum\(((?:'(?:[^']|'')*',?)+)\)")
+_MEMBER = re.compile(r"'((?:[^']|'')*)'")
+
+
+def enums_without_empty(sql: str) -> list[str]:
+    """Return the ENUM columns in a CREATE TABLE statement that do not list the empty string as a value.
+
+    Such a column can still contain an empty string, which the server stores as the error value for invalid input.
+    """
+    enums = [column for line in sql.splitlines()[1:] if (column := _ENUM.match(line))]
+    without_empty = [column.group(1) for column in enums if "" not in _MEMBER.findall(column.group(2))]
+    return [unquoted(name) for name in without_empty]
+
+
+_GENERATED = re.compile(r"^\s*(`(?:[^`]|``)*`) .*?\bGENERATED ALWAYS AS \(", re.MULTILINE)
+_EXPRESSION = re.compile(r"\bKEY .*[(,]\(|\bCHECK \(|PARTITION BY .*\(.*\(")
+
+
+def blank_quoted(sql: str) -> str:
+    """Replace a statement's literals, quoted names and comments with spaces, keeping its length unchanged."""
+    return _SKIPPED.sub(lambda match: " " * len(match.group()), sql)
+
+
+def _strip_literals(sql: str) -> str:
+    """Replace comments and literals with empty literals, so that their content is not mistaken for keywords."""
+    return _SKIPPED.sub(lambda match: match.group() if match.group().startswith("`") else "''", sql)
+
+
+def computed_parts(sql: str) -> frozenset[str]:
+    """Return the names of a table's generated columns.
+
+    The set also contains an empty string if the table uses an expression elsewhere: in an index, a check constraint or
+    its partitioning.
+    """
+    columns = frozenset(map(unquoted, _GENERATED.findall(_strip_literals(sql))))
+    return columns | {""} if _EXPRESSION.search(blank_quoted(sql)) else columns
+
+
+def has_auto_increment(text: str) -> bool:
+    """Return whether a table's SQL file defines an AUTO_INCREMENT column."""
+    lines = _strip_literals(create_table(text) or "").splitlines()[1:]
+    return any(_COLUMN.match(line) and " AUTO_INCREMENT" in line for line in lines)

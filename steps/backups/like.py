@@ -1,0 +1,103 @@
+"""The `like` parameter, which selects the cluster or backup whose spec a new cluster copies."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumps.source import Source, read_all
+from steps.clients.kube.client import Kube, Object
+from steps.cluster.policy.declared import with_declared
+from steps.cluster.spec.innodbcluster import DEFAULT_REQUEST, ClusterRequest
+from steps.cluster.spec.references import excessive_access
+from steps.cluster.spec.source import SourceSpec, lookup
+from steps.core.declare import option
+from steps.core.errors import BadParameters, Refused
+from steps.core.parameters import CLUSTER_NAME
+
+BACKUP = "backup"
+LIKE_ANNOTATION = "tiphys.dev/like"
+"""Annotation that names the cluster whose spec was copied."""
+SERVERS_ANNOTATION = "tiphys.dev/restore-servers"
+"""Annotation with the number of servers that the cluster will have at the end of the restore.
+
+The spec may have a lower number, because a restore can start with one server and clone the others after the load.
+"""
+
+like = option(
+    "--like",
+    type=CLUSTER_NAME,
+    default=None,
+    help="Name of a cluster whose settings the new cluster copies, or `backup` to copy the settings that are stored in "
+    "the backup. The settings are storage, resources, mycnf, TLS, placement, service account and size. A parameter "
+    "that differs from its default overrides the copied setting. If empty, no settings are copied.",
+)
+
+
+def read_source(kube: Kube, like: str, dump: Source, backup: str) -> SourceSpec:
+    """Return the InnoDBCluster spec to copy, from the cluster named by `like` or from the backup if `like=backup`.
+
+    Raises:
+        BadParameters: The cluster does not exist, or the backup has no valid spec.
+        Refused: The backup is not authenticated, and its spec grants more access than a database needs.
+    """
+    if like != BACKUP:
+        if kube.find("innodbclusters", like) is None:
+            raise BadParameters(
+                f"like={like}: there is no InnoDBCluster {like} in namespace {kube.namespace}. Name an existing "
+                "cluster, or set like=backup to use the spec that is stored in the backup."
+            )
+        return SourceSpec.of(with_declared(kube, kube.cluster(like), strict=True))
+    manifest = Manifest.parse(read_all(dump, MANIFEST), physical=True) if MANIFEST in dump.files() else None
+    if manifest is None or manifest.cluster_spec is None:
+        raise BadParameters(
+            f"like=backup: {backup} does not contain an InnoDBCluster spec, because an older version of Tiphys or "
+            "another tool created it. Set like to the name of an existing cluster, or omit like and set storage and "
+            "mycnf."
+        )
+    source = SourceSpec.parse(manifest.cluster_spec, backup)
+    if not manifest.encryption and (access := excessive_access(source.spec)):
+        raise Refused(
+            f"The InnoDBCluster spec in {backup} has {', '.join(access)}, which could give its pods privileged access. "
+            "Such a spec is accepted only from an encrypted backup, because anyone who can write to the bucket can "
+            "change an unencrypted backup. Nothing was created. Create the InnoDBCluster yourself and restore into it "
+            "without create, or set like to an existing cluster."
+        )
+    return source
+
+
+def sized_like(source: SourceSpec, request: ClusterRequest) -> ClusterRequest:
+    """Return `request` with the server count, Router count and volume size of the source cluster.
+
+    A value in `request` that differs from its default is kept.
+    """
+    default = DEFAULT_REQUEST
+    return replace(
+        request,
+        servers=source.servers if request.servers == default.servers else request.servers,
+        routers=min(source.routers, 9) if request.routers == default.routers else request.routers,
+        storage=(source.storage or default.storage) if request.storage == default.storage else request.storage,
+    )
+
+
+def earlier_copy(existing: Object) -> SourceSpec:
+    """Return the spec of a cluster that an interrupted restore created.
+
+    The spec's `instances` is raised to the number of servers that the cluster should have after the restore.
+
+    Raises:
+        Refused: The cluster was not created with `like`.
+    """
+    source = SourceSpec.of(existing)
+    if not (servers := planned_servers(existing)):
+        raise Refused(
+            f"InnoDBCluster {source.name} already exists, and like applies only to a new cluster. Nothing was "
+            "changed. Choose a new name, or omit like to restore into the cluster as it is."
+        )
+    return replace(source, spec={**source.spec, "instances": max(servers, source.servers)}, omitted=())
+
+
+def planned_servers(cluster: Object) -> int:
+    """Return the number of servers that a cluster will have after its restore, or 0 if `like` did not create it."""
+    text = str(lookup(cluster, "metadata", "annotations", SERVERS_ANNOTATION))
+    return int(text) if text in set("123456789") else 0

@@ -1,0 +1,1 @@
+"""Loads a dump into a cluster, and resumes after an interruption."""

@@ -1,0 +1,49 @@
+"""Adapts a CREATE TABLE statement from the source server to the target server."""
+
+from __future__ import annotations
+
+import re
+
+from steps.backups.dumps.ddl_reader import has_auto_increment
+from steps.backups.dumps.metadata import TablePlan
+
+_STORAGE_LOCATION = re.compile(
+    r"""(?P<kept>'(?:[^'\\]|''|\\.)*')"""
+    r"""|/\*!50100 TABLESPACE `(?:[^`]|``)*` \*/"""
+    r"""|\bTABLESPACE\s*=?\s*`(?:[^`]|``)*`"""
+    r"""|\b(?:DATA|INDEX)\s+DIRECTORY\s*=\s*'(?:[^'\\]|''|\\.)*'"""
+)
+_ENGINE = re.compile(r"""(?P<kept>'(?:[^'\\]|''|\\.)*')|(?P<engine>\bENGINE=\w+)| ROW_FORMAT=FIXED\b""")
+_KEY = "  `my_row_key` binary(16) NOT NULL DEFAULT (uuid_to_bin(uuid(),1)) INVISIBLE,\n  PRIMARY KEY (`my_row_key`),\n"
+
+
+def without_place(sql: str) -> str:
+    """Remove the TABLESPACE and DIRECTORY clauses from a CREATE TABLE statement. They are specific to the source."""
+    columns, end, options = sql.rpartition("\n)")
+    return columns + end + _STORAGE_LOCATION.sub(lambda found: found.group("kept") or "", options)
+
+
+def needs_innodb(table: TablePlan) -> bool:
+    """Return whether a table must be converted to InnoDB, the only engine that Group Replication can write rows to."""
+    return table.shape.engine.lower() != "innodb" and table.data_bytes > 0
+
+
+def for_target(table: TablePlan, sql: str) -> str:
+    """Remove storage locations from a table's DDL statement, and change its engine to InnoDB if necessary."""
+    columns, end, options = without_place(sql).rpartition("\n)")
+    if needs_innodb(table):
+        options = _ENGINE.sub(lambda found: "ENGINE=InnoDB" if found["engine"] else found["kept"] or "", options)
+    return columns + end + options
+
+
+def needs_own_key(table: TablePlan) -> bool:
+    """Return whether the restore must add the invisible primary key itself instead of letting MySQL generate it.
+
+    MySQL's generated key is an AUTO_INCREMENT column, so it cannot be added to a table that already has one.
+    """
+    return not table.shape.has_key and has_auto_increment(table.ddl)
+
+
+def with_invisible_key(sql: str) -> str:
+    """Add an invisible UUID primary key to a CREATE TABLE statement. Other statements are returned unchanged."""
+    return re.sub(r"^(CREATE TABLE [^\n]*\(\n)", lambda begin: begin.group() + _KEY, sql)

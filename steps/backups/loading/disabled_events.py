@@ -1,0 +1,84 @@
+"""Keeps restored scheduled events disabled.
+
+The status is stored with the event, so it is replicated to all members and survives restarts.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Any
+
+from steps.backups.catalog.foreign_dumps import log_disabled_events
+from steps.backups.dumps.ddl_reader import statements
+from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.loading.rows import Target
+from steps.clients.mysql.connection import query, quoted, unquoted
+from steps.cluster.restores.recovery import RecoveryState
+from steps.core.log import log
+
+_QUOTED = r"""`[^`]*`|"[^"]*"|'[^']*'"""
+_STATUS = re.compile(rf"""((?:/\*!\d+ )?CREATE (?:{_QUOTED}|[^`"'])*? ON COMPLETION (?:NOT )?PRESERVE )(\w+)""")
+"""Matches SHOW CREATE EVENT output up to the event's status, which precedes the comment and the body."""
+_NAMES = re.compile(r"`(?:[^`]|``)*`")
+_EVENTS = """
+SELECT event_schema, event_name, status, definer, character_set_client, collation_connection
+FROM information_schema.events ORDER BY 1, 2
+"""
+WHY = "keep-events-disabled is set"
+
+
+def with_disabled_events(plan: RestorePlan) -> tuple[RestorePlan, list[str]]:
+    """Return a plan that creates all events as disabled, and the names of the events that were originally enabled."""
+    schemas, names = [], []
+    for schema in plan.schemas:
+        files = dict(schema.files)
+        for file, text in () if schema.partial else schema.files.items():
+            for statement in statements(text):
+                if statement.kind == "event" and (found := _STATUS.match(statement.sql)) and found[2] == "ENABLE":
+                    files[file] = files[file].replace(found[0], f"{found[1]}DISABLE", 1)
+                    names.append(".".join(map(unquoted, _NAMES.findall(statement.name))))
+        schemas.append(replace(schema, files=files))
+    if names:
+        log("events-disabled", events=names, why=WHY, next="ALTER EVENT ... ENABLE")
+    return replace(plan, schemas=tuple(schemas)), names
+
+
+def disable_events(connection: Any, target: Target, state: RecoveryState) -> None:
+    """Disable all enabled events, and record their names in `state`.
+
+    Call this during a recovery, while the event scheduler is still off.
+    """
+    enabled = [row for row in read_events(connection) if row[2] == "ENABLED"]
+    state.disabled = sorted({*state.disabled, *(f"{schema}.{name}" for schema, name, *_ in enabled)})
+    state.save(connection)
+    for event in enabled:
+        alter_event(target, event, "DISABLE")
+    if enabled:
+        log("events-disabled", events=state.disabled, why=WHY, next="ALTER EVENT ... ENABLE")
+
+
+def read_events(connection: Any) -> list[tuple[Any, ...]]:
+    """Return the schema, name, status, definer, character set and collation of each event."""
+    return query(connection, _EVENTS)
+
+
+def alter_event(target: Target, event: tuple[Any, ...], status: str) -> None:
+    """Set an event's status to ENABLE or DISABLE. `event` is a row returned by `read_events`."""
+    schema, name, _, definer, character_set, collation = event
+    # Keep the event's definer and character set, which ALTER EVENT would otherwise take from this session.
+    user, _, host = definer.rpartition("@")
+    sql = f"ALTER DEFINER = {quoted(user)}@{quoted(host)} EVENT {quoted(schema)}.{quoted(name)} {status}"
+    with target.session() as session:
+        ((encoded,),) = query(session, f"SELECT HEX(CONVERT(%s USING {quoted(character_set)}))", [sql])
+        query(session, "SET character_set_client = %s, collation_connection = %s", [character_set, collation])
+        session.cmd_query(bytes.fromhex(encoded))
+
+
+def list_disabled(connection: Any, state: RecoveryState) -> str:
+    """Return the events that a recovery left disabled, as a comma-separated list.
+
+    An event is disabled either because the user asked for it or because the replay created or altered it.
+    """
+    replayed = log_disabled_events(connection, why="a replica disables the events that it creates or alters")
+    return ",".join(sorted({*state.disabled, *replayed}))

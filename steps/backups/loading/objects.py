@@ -1,0 +1,252 @@
+"""Creates the schemas, tables, views, routines, triggers, events and accounts of a dump."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Any
+
+from steps.backups.dumps.ddl_reader import CREATE_SCHEMA, Statement, statements
+from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
+from steps.backups.loading.adapt_program import with_reads_sql_data, without_version_comment
+from steps.backups.loading.adapt_table import for_target, needs_innodb, needs_own_key, with_invisible_key
+from steps.backups.loading.indexes import DeferredIndexes
+from steps.backups.loading.missing import MissingObjects
+from steps.backups.loading.rows import SQL_MODE
+from steps.clients.mysql.connection import query, quoted, refuses_statement, translate_error
+from steps.cluster.operator.accounts import is_internal
+from steps.core.errors import StepError, Temporary
+from steps.core.log import Progress, log
+
+VIEW_SQL_MODE = f"{SQL_MODE},STRICT_TRANS_TABLES"
+"""The SQL mode for creating views.
+
+Strict mode affects which columns of a view are nullable. MySQL does not record the mode that a view was created in, so
+the default, strict mode, is assumed.
+"""
+
+_NAME = re.compile(r"'((?:[^'\\]|''|\\.)*)'@'((?:[^'\\]|''|\\.)*)'")
+
+
+def create_tables(
+    connection: Any, plan: RestorePlan, indexes: DeferredIndexes, missing: MissingObjects, *, invisible_key: bool
+) -> None:
+    """Create the schemas and empty tables that do not exist yet.
+
+    Args:
+        connection: A session from `Target.session`.
+        indexes: The indexes to omit until the rows are loaded.
+        missing: Records the tables that the server rejects.
+        invisible_key: Add an invisible primary key to tables without a key.
+    """
+    run_statements(connection, "@.sql", statements(plan.before))
+    bar = Progress("tables", len(plan.tables), "tables")
+    for schema in plan.schemas:
+        run_statements(connection, schema.name, (s for s in statements(schema.ddl) if CREATE_SCHEMA.match(s.sql)))
+        query(connection, f"USE {quoted(schema.name)}")
+        for table in schema.tables:
+            own_key = invisible_key and needs_own_key(table)
+            generate = invisible_key and not own_key and not table.shape.has_key
+            query(connection, f"SET SESSION sql_generate_invisible_primary_key={int(generate)}")
+            if needs_innodb(table):
+                log("table-converted", table=table.name, engine=table.shape.engine)
+            todo = [replace(statement, sql=for_target(table, statement.sql)) for statement in indexes.without(table)]
+            if own_key:
+                todo = [replace(statement, sql=with_invisible_key(statement.sql)) for statement in todo]
+            run_statements(connection, table.name, todo, missing, ("table", table.name))
+            bar.advance(1)
+        query(connection, "SET SESSION sql_generate_invisible_primary_key=0")
+    bar.finish()
+
+
+def create_objects(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+    """Create the libraries, routines, views and triggers, replacing any that exist."""
+    whole = [schema for schema in plan.schemas if not schema.partial]
+    # Create all libraries first, because a routine can depend on a library in any schema.
+    for schema in whole:
+        query(connection, f"USE {quoted(schema.name)}")
+        libraries = (s for s in statements(schema.ddl) if s.kind == "library")
+        run_statements(connection, f"libraries of {schema.name}", libraries, missing)
+    for schema in whole:
+        query(connection, f"USE {quoted(schema.name)}")
+        kept = (s for s in statements(schema.ddl) if s.kind not in ("library", "event"))
+        run_statements(connection, f"routines of {schema.name}", kept, missing)
+    create_views(connection, plan, missing)
+    for schema in plan.schemas:
+        query(connection, f"USE {quoted(schema.name)}")
+        for table in schema.tables:
+            # Skip ALTER DATABASE when restoring single tables, so that the live schema keeps its collation.
+            todo = (
+                s for s in statements(table.triggers) if not (schema.partial and s.sql.startswith("ALTER DATABASE"))
+            )
+            run_statements(connection, f"triggers of {table.name}", todo, missing)
+
+
+def create_views(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+    """Create the plan's views. Each existing view is replaced by a placeholder until its real definition is created."""
+
+    def create(schema: str, view: ViewPlan, sql: str, recorder: MissingObjects | None) -> None:
+        query(connection, f"USE {quoted(schema)}")
+        if not run_statements(connection, f"view {view.name}", statements(sql), recorder, ("view", view.name)):
+            # Drop the rejected view's placeholder, which could be mistaken for the real view.
+            query(connection, f"DROP VIEW IF EXISTS {quoted(view.name.removeprefix(f'{schema}.'))}")
+
+    query(connection, f"SET SESSION sql_mode = '{VIEW_SQL_MODE}'")
+    views, refused = dependents_first(plan.schemas), []
+    # Create placeholders for all views first, because a view can depend on a view in any schema.
+    for schema, view in views:
+        create(schema, view, view.before, missing)
+    for schema, view in views:
+        try:
+            create(schema, view, view.ddl, None)
+        except StepError:
+            refused.append((schema, view))
+    # Retry the rejected views, because the real views that they select from have now replaced the placeholders.
+    # Some views cannot be created on top of a placeholder, which is not updatable and has only integer columns.
+    for schema, view in reversed(refused):
+        create(schema, view, view.ddl, missing)
+
+
+def dependents_first(schemas: Sequence[SchemaPlan]) -> list[tuple[str, ViewPlan]]:
+    """Return each view with its schema, ordered so that dependent views come before the views they use.
+
+    MySQL cannot create a view on top of a view whose definer does not exist. The restore first creates a placeholder
+    for every view. With this order, each view is built on placeholders, which almost always avoids that error.
+    """
+    views = {
+        (schema.name, view.name.removeprefix(f"{schema.name}.")): view for schema in schemas for view in schema.views
+    }
+    found: dict[tuple[str, str], None] = {}
+
+    def visit(key: tuple[str, str], path: frozenset[tuple[str, str]]) -> None:
+        # Visit dependent views first, so that they come before this view in the result.
+        # Dependencies are guessed from names and may appear to form a cycle, so skip views that are already in `path`.
+        for other, view in views.items():
+            named = quoted(key[1]) in view.ddl and (other[0] == key[0] or quoted(key[0]) in view.ddl)
+            if named and other not in found and other not in path:
+                visit(other, path | {key})
+        found[key] = None
+
+    for key in views:
+        if key not in found:
+            visit(key, frozenset())
+    return [(key[0], views[key]) for key in found]
+
+
+def create_events(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+    """Create the scheduled events. Call this last, because an event can start running immediately."""
+    for schema in plan.schemas:
+        if schema.partial:
+            continue
+        query(connection, f"USE {quoted(schema.name)}")
+        kept = (s for s in statements(schema.ddl) if s.kind not in ("library", "function", "procedure"))
+        run_statements(connection, f"events of {schema.name}", kept, missing)
+    run_statements(connection, "@.post.sql", statements(plan.after))
+
+
+def restorable_accounts(plan: RestorePlan) -> list[str]:
+    """Return the dump's accounts (``'user'@'host'``), except for the internal ones of the source cluster."""
+    named = dict.fromkeys(s.name for s in statements(plan.users) if s.kind == "user")
+    return [name for name in named if not is_internal(_parse_account(name)[0], plan.settings.operator_accounts)]
+
+
+def missing_accounts(connection: Any, plan: RestorePlan) -> list[str]:
+    """Return the dump's restorable accounts that the server does not have."""
+    existing = {(str(user), str(host).lower()) for user, host in query(connection, "SELECT user, host FROM mysql.user")}
+    return [name for name in restorable_accounts(plan) if _parse_account(name) not in existing]
+
+
+def _parse_account(name: str) -> tuple[str, str]:
+    found = _NAME.fullmatch(name.strip())
+    if found is None:
+        raise StepError(f"@.users.sql contains the invalid account name {name!r:.100}; expected 'user'@'host'")
+    plain = [re.sub(r"\\(.)|''", lambda escaped: escaped.group(1) or "'", part) for part in found.groups()]
+    return plain[0], plain[1].lower()
+
+
+def create_accounts(connection: Any, plan: RestorePlan, accounts: list[str], missing: MissingObjects) -> None:
+    """Create the accounts that did not exist when the restore started. Existing accounts keep their passwords."""
+    kept = (s for s in statements(plan.users) if s.kind == "user" and s.name in accounts)
+    run_statements(connection, "accounts", kept, missing, secret=True)
+
+
+def drop_unused_accounts(connection: Any, accounts: list[str]) -> None:
+    """Drop the accounts that a discarded restore created and that have no privileges yet.
+
+    Otherwise the next restore would treat them as existing accounts and skip their grants.
+    """
+    for account in accounts:
+        user_and_host = _parse_account(account)
+        if query(connection, "SELECT 1 FROM mysql.user WHERE user = %s AND host = %s", user_and_host):
+            grants = query(connection, "SHOW GRANTS FOR %s@%s", user_and_host)
+            if all(str(row[0]).startswith("GRANT USAGE ON *.* ") for row in grants):
+                query(connection, "DROP USER %s@%s", user_and_host)
+
+
+def run_statements(
+    connection: Any,
+    what: str,
+    todo: Iterable[Statement],
+    missing: MissingObjects | None = None,
+    thing: tuple[str, str] | None = None,
+    *,
+    secret: bool = False,
+) -> bool:
+    """Run statements in order, and return whether all of them succeeded.
+
+    Args:
+        connection: A session from `Target.session`.
+        what: A description of the statements, for error messages.
+        missing: Records rejected objects, so that the remaining statements can run. If None, the first error is raised.
+        thing: Kind and name of the one object that the statements create. If None, they are determined separately for
+            each statement.
+        secret: Report only error numbers, because the server's message could quote a password hash.
+
+    Raises:
+        StepError: A statement failed, and its object cannot be skipped.
+        Temporary: The server is unavailable.
+    """
+    import mysql.connector
+
+    succeeded = True
+    for statement in todo:
+        try:
+            _execute(connection, statement)
+        except mysql.connector.Error as error:
+            if isinstance(translate_error(error, "the primary", "root"), Temporary):
+                raise
+            succeeded = False
+            detail = f"error {error.errno}" if secret else str(error)
+            kind, name = thing or (_KINDS.get(statement.kind, statement.kind), statement.name)
+            if missing is not None and kind and refuses_statement(error):
+                missing.add(kind, name, detail)
+                continue
+            head = statement.name or " ".join(statement.sql.split())[:80]
+            raise StepError(
+                f"The dump's SQL for {what} failed at {head}: {detail}. Correct the cause on the cluster and run the "
+                "restore again. Rows that are already in the cluster are not loaded again."
+            ) from (None if secret else error)
+    return succeeded
+
+
+def _execute(connection: Any, statement: Statement) -> None:
+    import mysql.connector
+    from mysql.connector import errorcode
+
+    try:
+        query(connection, without_version_comment(statement.sql))
+    except mysql.connector.Error as error:
+        if error.errno != errorcode.ER_BINLOG_UNSAFE_ROUTINE:
+            raise
+        query(connection, with_reads_sql_data(statement.sql))
+        log(
+            "function-declaration-changed",
+            function=statement.name,
+            declared="READS SQL DATA",
+            reason="log_bin_trust_function_creators is OFF; the function works as before",
+        )
+
+
+_KINDS = {"user": "account"}
+"""Translates an object kind in a dump's ``-- begin`` comments to the corresponding `MissingObject.kind`."""

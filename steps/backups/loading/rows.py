@@ -1,0 +1,357 @@
+"""Streams chunks into ``LOAD DATA LOCAL`` over several connections, without temporary files."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from queue import Empty, SimpleQueue
+from typing import Any
+
+from steps.backups.dumps.metadata import ChunkFile, RestorePlan
+from steps.backups.dumps.source import Source
+from steps.backups.dumps.stored_columns import UTC
+from steps.backups.loading import state as restore_state
+from steps.backups.loading.chunk_stream import ChunkRows, DamagedChunk, RowBatches
+from steps.backups.loading.missing import MissingObjects
+from steps.backups.loading.statements import EMPTY_ENUMS, LoadStatements, load_statements_for
+from steps.backups.loading.time_zones import with_known_time_zones
+from steps.backups.loading.unlogged import IsAlone, NotAlone, mark_transaction, never_alone
+from steps.backups.loading.warnings import is_from_expression
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.cluster.restores.state import DAMAGED, DISCARDING, REPLACE_PHASES, Restore
+from steps.core.errors import StepError
+from steps.core.log import Progress, log
+
+TRANSACTION_BYTES = 16 * 1024 * 1024
+"""Bytes of row data per transaction.
+
+The value is well below the group's transaction size limit, because binlog events can be several times larger.
+"""
+
+MIN_TRANSACTION_BYTES = 64 * 1024
+"""Minimum transaction size for retries.
+
+If the group rejects a transaction this small, a smaller one would not help.
+"""
+
+SQL_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
+"""SQL mode that accepts any stored value, including zero or invalid dates and 0 in AUTO_INCREMENT columns."""
+
+_DATA_TRUNCATED, _DEPRECATED = 1265, 1287
+"""Warning codes for a truncated value and for deprecated syntax (assigning a variable in an expression)."""
+
+_MAX_WARNINGS = 65_535
+"""The largest warning count that the MySQL protocol can report."""
+
+_HOOK_REFUSED = 3100
+"""Error code for a failed replication hook, raised if a commit exceeds `group_replication_transaction_size_limit`."""
+
+
+@dataclass(frozen=True)
+class Target:
+    """The server that a restore writes to.
+
+    Attributes:
+        credentials: An administrator account.
+        others: Addresses of the other members, for changes that do not replicate.
+        is_alone: Returns whether rows may be loaded without binary logging. That is safe only if all other members will
+            be cloned from this server after the load.
+    """
+
+    host: str
+    credentials: Credentials
+    port: int = SERVER_PORT
+    others: tuple[str, ...] = ()
+    is_alone: IsAlone = never_alone
+
+    @contextmanager
+    def session(self, patience: float = 900) -> Iterator[Any]:
+        """Open a session for loading a dump. It uses UTC, skips foreign key checks and relaxes table requirements.
+
+        Args:
+            patience: Timeout for one statement, in seconds.
+        """
+        with session(
+            self.host, self.port, self.credentials, what="the primary", read_timeout=patience, local_infile=True
+        ) as connection:
+            query(
+                connection,
+                f"SET SESSION foreign_key_checks=0, time_zone='+00:00', sql_mode='{SQL_MODE}',"
+                " innodb_lock_wait_timeout=120, sql_require_primary_key=0, sql_generate_invisible_primary_key=0,"
+                " net_read_timeout=900, net_write_timeout=900,"
+                # Override server-wide limits such as `sql_select_limit`, which could hide objects from our queries.
+                f" {NO_CLIENT_LIMITS}, explicit_defaults_for_timestamp=ON, sql_quote_show_create=ON,"
+                # Turn strict mode off to accept tables that were created by older releases or with other settings.
+                f" innodb_strict_mode=OFF, lc_messages='en_US', max_error_count={_MAX_WARNINGS}",
+            )
+            _allow_non_standard_keys(connection)
+            yield connection
+
+
+def _allow_non_standard_keys(connection: Any) -> None:
+    """Accept foreign keys to non-unique or partial keys. Before MySQL 8.4, the server always accepts them."""
+    import mysql.connector
+
+    try:
+        query(connection, "SET SESSION restrict_fk_on_non_standard_key=OFF")
+    except mysql.connector.Error as error:
+        if error.errno != mysql.connector.errorcode.ER_UNKNOWN_SYSTEM_VARIABLE:
+            raise
+
+
+class RowsRefused(StepError):
+    """The server cannot store rows exactly as they are in the backup."""
+
+
+class _TooLarge(Exception):
+    """Signals that the transaction must be retried with a smaller batch."""
+
+
+class _EmptyEnum(Exception):
+    """Signals that a batch must be loaded again, with a statement that counts empty ENUM values.
+
+    MySQL stores an invalid ENUM value as an empty string. Loading that string causes a warning that is harmless.
+    """
+
+
+def load_rows(
+    target: Target, source: Source, plan: RestorePlan, restore: Restore, missing: MissingObjects, *, parallel: int
+) -> None:
+    """Load all unfinished chunks. Record the tables whose rows the server rejects in `missing`.
+
+    Any other error stops all connections.
+
+    Raises:
+        DamagedChunk: A chunk does not match the dump's metadata.
+        StepError: A server error, as translated by `session`. Committed rows are kept and are not loaded again.
+    """
+    with target.session() as connection:
+        plan = with_known_time_zones(connection, plan, missing)
+        unfinished = restore_state.unfinished_chunks(connection, restore)
+        group_limit = int(query(connection, "SELECT @@group_replication_transaction_size_limit")[0][0] or 2**31)
+    # Index the tables by their names in the backup, because the chunks do not use the staging names.
+    filled = {(t.chunks[0].schema, t.chunks[0].table): t for t in plan.tables if t.chunks}
+    statements = {name: load_statements_for(table) for name, table in filled.items()}
+    zones = {name: table.meta.time_zone or UTC for name, table in filled.items()}
+    limit = min(TRANSACTION_BYTES, group_limit // 8)
+    todo = [chunk for chunk in plan.chunks if chunk.file in unfinished]
+    # Start with the largest chunks, so that all connections finish at about the same time.
+    todo.sort(key=lambda chunk: chunk.data_bytes, reverse=True)
+    queue: SimpleQueue[ChunkFile] = SimpleQueue()
+    for chunk in todo:
+        queue.put(chunk)
+    log("rows-load-started", chunks=len(todo), of=len(plan.chunks), connections=parallel)
+    bar = _SharedProgress(plan, unfinished)
+    failed = threading.Event()
+
+    def work() -> None:
+        try:
+            with target.session() as connection:
+                zone = UTC
+                while not failed.is_set():
+                    try:
+                        chunk = queue.get_nowait()
+                    except Empty:
+                        return
+                    statement = statements[chunk.schema, chunk.table]
+                    if (table_zone := zones[chunk.schema, chunk.table]) != zone:
+                        query(connection, "SET time_zone = %s", [zone := table_zone])
+                    try:
+                        load_chunk(connection, source, restore, chunk, statement, limit, bar.advance, target.is_alone)
+                    except DamagedChunk:
+                        _mark_damaged(target, restore, chunk)
+                        raise
+                    except RowsRefused as error:
+                        query(connection, "ROLLBACK")
+                        missing.add("rows", f"{chunk.schema}.{chunk.table}", str(error))
+        except BaseException:
+            failed.set()
+            raise
+
+    if todo:
+        with ThreadPoolExecutor(parallel) as pool:
+            workers = [pool.submit(work) for _ in range(min(parallel, len(todo)))]
+            wait(workers, return_when=FIRST_EXCEPTION)
+            for worker in workers:
+                worker.result()
+    bar.finish()
+
+
+def _mark_damaged(target: Target, restore: Restore, chunk: ChunkFile) -> None:
+    """Mark the restore as failed if rows from a damaged chunk were committed, so that it is never reported as done."""
+    with target.session() as connection:
+        if restore_state.unfinished_chunks(connection, restore).get(chunk.file):
+            staged = restore.phase in REPLACE_PHASES
+            restore_state.enter_phase(connection, restore, DISCARDING if staged else DAMAGED)
+
+
+class _SharedProgress:
+    """A progress bar shared between threads."""
+
+    def __init__(self, plan: RestorePlan, left: Mapping[str, int]) -> None:
+        self._bar = Progress("rows", plan.data_bytes, "bytes")
+        self._bar.done = sum(left.get(chunk.file, chunk.data_bytes) for chunk in plan.chunks)
+        self._lock = threading.Lock()
+        self.finish = self._bar.finish
+
+    def advance(self, size: int) -> None:
+        with self._lock:
+            self._bar.advance(size)
+
+
+def load_chunk(
+    connection: Any,
+    source: Source,
+    restore: Restore,
+    chunk: ChunkFile,
+    statement: LoadStatements,
+    limit: int,
+    advance: Callable[[int], None],
+    is_alone: IsAlone = never_alone,
+) -> None:
+    """Load the remaining rows of one chunk, in as many transactions as necessary.
+
+    Args:
+        connection: A session from `Target.session`.
+        restore: The restore whose progress is saved with each transaction.
+        limit: Bytes of rows per transaction. It is reduced if the group rejects a transaction as too large.
+        advance: Called with the number of bytes after each commit.
+        is_alone: Returns whether rows may be loaded without binary logging (see `unlogged_load`).
+
+    Raises:
+        DamagedChunk: The chunk does not match the dump's metadata. No further rows of it are committed.
+        StepError: The server could not store the rows unchanged.
+    """
+    # ALLOW_INVALID_DATES can change the results of expressions such as generated columns.
+    # If the table has any expressions, first try to load its rows without ALLOW_INVALID_DATES.
+    mode = "NO_AUTO_VALUE_ON_ZERO" if statement.computed else SQL_MODE
+    while True:
+        logged = not is_alone()
+        query(connection, f"SET SESSION sql_mode = '{mode}', sql_log_bin = {logged:d}")
+        try:
+            return _load(connection, source, restore, chunk, statement, limit, advance, None if logged else is_alone)
+        except NotAlone:
+            continue
+        except RowsRefused:
+            if mode == SQL_MODE:
+                raise
+            query(connection, "ROLLBACK")
+            mode = SQL_MODE
+        except _TooLarge:
+            limit = limit // 4
+            log("transaction-size-reduced", file=chunk.file, bytes=limit)
+        except _EmptyEnum:
+            query(connection, "ROLLBACK")
+            statement = replace(statement, strict=statement.counting, counting="")
+            log("enum-check-started", file=chunk.file)
+
+
+def _load(
+    connection: Any,
+    source: Source,
+    restore: Restore,
+    chunk: ChunkFile,
+    statement: LoadStatements,
+    limit: int,
+    advance: Callable[[int], None],
+    unlogged_while: IsAlone | None,
+) -> None:
+    query(connection, "START TRANSACTION")
+    size, count, done = restore_state.lock_chunk(connection, restore, chunk)
+    if done:
+        query(connection, "ROLLBACK")
+        return
+    stream = source.open(chunk.file)
+    try:
+        rows = ChunkRows(chunk, stream)
+        rows.skip(size)
+        batches = RowBatches(rows)
+        more = batches.next_batch(limit)
+        while True:
+            added = 0
+            if more:
+                count += load_batch(connection, chunk.file, statement, batches)
+                added = batches.size
+                size += added
+                # Read ahead before committing, so that a damaged file is detected before its last batch is committed.
+                more = batches.next_batch(limit)
+            if not more and chunk.rows is not None and count != chunk.rows:
+                raise DamagedChunk(
+                    f"{chunk.file} contains {count} rows, but the backup lists {chunk.rows}. Restore from a "
+                    "different backup."
+                )
+            restore_state.save_progress(connection, restore, chunk, size, count, not more)
+            if unlogged_while:
+                mark_transaction(connection, unlogged_while)
+            _commit(connection, limit)
+            advance(added)
+            if not more:
+                return
+            query(connection, "START TRANSACTION")
+            if restore_state.lock_chunk(connection, restore, chunk) != (size, count, False):
+                raise StepError(
+                    f"Another process is loading {chunk.file} at the same time. Run only one restore at a time."
+                )
+    finally:
+        stream.close()
+
+
+def load_batch(connection: Any, file: str, statement: LoadStatements, pieces: RowBatches) -> int:
+    """Load one batch in the open transaction, and return its number of rows.
+
+    ``LOAD DATA LOCAL`` turns errors into warnings, skips rows and truncates values, so warnings are treated as errors.
+    The exception is the ENUM error value (an empty string), which causes a warning but is stored unchanged.
+    """
+    query(connection, f"SET {EMPTY_ENUMS} = 0")
+    connection.local_data = pieces
+    cursor = connection.cursor()
+    try:
+        cursor.execute(statement.strict)
+        rows, warning_count = int(cursor.rowcount), int(cursor.warning_count)
+    finally:
+        cursor.close()
+    if warning_count:
+        warnings = query(connection, "SHOW WARNINGS")
+        values = [row for row in warnings if not is_from_expression(row[1], str(row[2]), statement.computed)]
+        if len(values) < len(warnings):
+            if warning_count > len(warnings):
+                query(connection, "ROLLBACK")
+                # SHOW WARNINGS was truncated and may omit a warning about a changed value, so retry with fewer rows.
+                raise _TooLarge
+            warnings, warning_count = values, len(values)
+        messages = [f"{row[2]} ({row[1]})" for row in warnings if row[0] != "Note" and row[1] != _DEPRECATED]
+        truncated = [row for row in warnings if row[1] == _DATA_TRUNCATED]
+        if messages and len(truncated) == len(messages):
+            if statement.counting:
+                raise _EmptyEnum
+            counted = EMPTY_ENUMS in statement.strict
+            if counted and warning_count >= _MAX_WARNINGS:
+                query(connection, "ROLLBACK")
+                raise _TooLarge
+            # Each empty ENUM value causes one harmless warning, so the warning count must equal their number.
+            # Any other warning makes the warning count too high, even if a truncated SHOW WARNINGS omits it.
+            # Subtract notes and deprecation warnings from the warning count, because they are not about loaded values.
+            # Notes and deprecation warnings come first in SHOW WARNINGS, so truncation does not hide them.
+            others = len(warnings) - len(truncated)
+            if counted and warning_count - others == int(query(connection, f"SELECT {EMPTY_ENUMS}")[0][0]):
+                return rows
+        if messages:
+            raise RowsRefused(
+                f"Rows of {file} cannot be stored unchanged and were not committed: {'; '.join(messages[:5])}"
+            )
+    return rows
+
+
+def _commit(connection: Any, limit: int) -> None:
+    import mysql.connector
+
+    try:
+        query(connection, "COMMIT")
+    except mysql.connector.Error as error:
+        if error.errno != _HOOK_REFUSED or limit // 4 < MIN_TRANSACTION_BYTES:
+            raise
+        query(connection, "ROLLBACK")
+        raise _TooLarge from error

@@ -1,0 +1,116 @@
+"""Creates a plan's tables, loads and counts their rows, and adds their indexes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import Any
+
+from steps.backups.dumps.metadata import RestorePlan, TablePlan
+from steps.backups.dumps.source import Source
+from steps.backups.loading import indexes as load_indexes
+from steps.backups.loading import objects as load_objects
+from steps.backups.loading import state as restore_state
+from steps.backups.loading.histograms import create_histograms
+from steps.backups.loading.missing import NOT_VITAL, MissingObjects, read_missing, without_missing_tables
+from steps.backups.loading.row_values import without_row_values
+from steps.backups.loading.rows import Target, load_rows
+from steps.backups.loading.unlogged import unlogged_load
+from steps.backups.swap.staging import StagedTable
+from steps.clients.mysql.connection import query, quoted
+from steps.cluster.restores.state import Restore
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.core.report.text import join_names
+
+ROWS_PER_CONNECTION, TABLES_PER_CONNECTION = 50_000, 20
+"""Amounts of work that justify one more connection for counting rows."""
+
+
+def load_tables(
+    connection: Any,
+    source: Source,
+    target: Target,
+    plan: RestorePlan,
+    state: Restore,
+    missing: MissingObjects,
+    parallel: int,
+    phases: Sequence[str],
+) -> RestorePlan:
+    """Run the load phases that have not finished yet.
+
+    `phases` contains four phase names. The first three are for creating tables, loading rows and adding indexes. The
+    fourth is the phase that the restore enters afterwards.
+
+    Returns:
+        The plan without the tables that the server rejected.
+    """
+    tables_phase, rows_phase, indexes_phase, next_phase = phases
+    indexes = load_indexes.DeferredIndexes(plan)
+    if state.phase == tables_phase:
+        with target.session() as worker:
+            load_objects.create_tables(worker, plan, indexes, missing, invisible_key=state.invisible_key)
+            load_objects.create_accounts(worker, plan, state.accounts or [], missing)
+        restore_state.enter_phase(connection, state, rows_phase)
+    plan = without_missing_tables(plan, read_missing(connection, state.id))
+    if state.phase == rows_phase:
+        with restore_state.local_infile(connection, state), unlogged_load(connection, target.is_alone) as is_alone:
+            load_rows(replace(target, is_alone=is_alone), source, plan, state, missing, parallel=parallel)
+        refused = {item.name for item in read_missing(connection, state.id) if item.kind == "rows"}
+        complete = [table for table in plan.tables if table.name not in refused]
+        count_rows(target, complete, restore_state.loaded_rows(connection, state), parallel)
+        restore_state.enter_phase(connection, state, indexes_phase)
+    if state.phase == indexes_phase:
+        load_indexes.add_indexes(target, plan, indexes, missing, parallel)
+        create_histograms(target, plan, missing, parallel)
+        restore_state.enter_phase(connection, state, next_phase)
+    return plan
+
+
+def refuse_incomplete(connection: Any, state: Restore) -> None:
+    """Raise StepError if the server rejected an object, so that no incomplete copy replaces the live tables.
+
+    Rejected objects of the kinds in `NOT_VITAL`, such as histograms, are tolerated.
+    """
+    if lost := [item for item in read_missing(connection, state.id) if item.kind not in NOT_VITAL]:
+        details = "; ".join(f"{item}: {without_row_values(item.reason)}" for item in lost[:20])
+        raise StepError(
+            f"The server rejected some objects of a restore that replaces existing data ({details}). Correct the "
+            "cause, or set accept-missing=true to replace the old objects anyway. The rejected objects will then be "
+            "missing."
+        )
+
+
+def count_rows(target: Target, tables: Sequence[TablePlan], loaded: Mapping[str, int], parallel: int) -> None:
+    """Count each table's rows, and raise StepError unless the count matches both the load and the backup."""
+    loaded_counts = {table.name: sum(loaded[chunk.file] for chunk in table.chunks) for table in tables}
+    # Reuse each connection for several tables, because connecting takes longer than counting a small table's rows.
+    largest = sorted(tables, key=lambda table: loaded_counts[table.name], reverse=True)
+
+    def count(part: Sequence[TablePlan]) -> list[str]:
+        mismatches = []
+        with target.session() as connection:
+            for table in part:
+                sql = f"SELECT COUNT(*) FROM {quoted(table.meta.schema)}.{quoted(table.meta.table)}"
+                actual, expected = int(query(connection, sql)[0][0]), loaded_counts[table.name]
+                if actual != expected or table.rows not in (None, actual):
+                    mismatches.append(
+                        f"{table.name} has {actual} ({expected} were loaded, the backup lists {table.rows})"
+                    )
+        return mismatches
+
+    useful = 1 + sum(loaded_counts.values()) // ROWS_PER_CONNECTION + len(tables) // TABLES_PER_CONNECTION
+    connections = min(parallel, useful, len(tables))
+    with ThreadPoolExecutor(parallel) as pool:
+        parts = [largest[first::connections] for first in range(connections)]
+        wrong = [message for mismatches in pool.map(count, parts) for message in mismatches]
+    if wrong and isinstance(tables[0], StagedTable):
+        raise StepError(f"Row counts do not match: {join_names(wrong)}. Restore from a different backup.")
+    if wrong:
+        raise StepError(
+            f"Row counts do not match: {join_names(wrong)}. Either clients wrote to these tables during the load, or "
+            "the backup is damaged. Rename the restored tables into another schema, which keeps the clients' rows, "
+            "and restore with replace=true. If the counts differ again, restore from a different backup."
+        )
+    log("rows-counted", tables=len(tables))

@@ -1,0 +1,73 @@
+"""Finds and kills the clone session that an interrupted physical backup left on its donor.
+
+If a recipient disappears, the donor keeps the clone session for five minutes by default. Meanwhile, the donor continues
+to archive redo in its data volume, and refuses other clones.
+
+Two user-level locks identify such an abandoned session. The clone session holds `CLONE_LOCK`, and the backup step's
+monitoring session holds `MONITOR_LOCK`. The server ends the monitoring session soon after the step is gone, so a clone
+session is abandoned if only `CLONE_LOCK` is held.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steps.clients.mysql.connection import query
+from steps.core.errors import Temporary
+from steps.core.log import log
+from steps.core.polling import poll
+
+CLONE_LOCK, MONITOR_LOCK = "tiphys.physical-backup.clone", "tiphys.physical-backup.monitor"
+MONITOR_TIMEOUT_SECONDS = 60
+"""The `wait_timeout` of the monitoring session, after which the server closes it if the backup pod's node is lost."""
+END_SECONDS = 60.0
+
+_NO_SUCH_THREAD = 1094
+_HELPERS = f"SELECT id FROM information_schema.processlist WHERE IS_USED_LOCK(CONCAT('{CLONE_LOCK}.', id)) = id"
+
+
+def take_lock(connection: Any, name: str, what: str) -> None:
+    """Acquire a user-level lock for the rest of the session. Raise Temporary if another backup holds it."""
+    if query(connection, "SELECT GET_LOCK(%s, 2)", (name,)) != [(1,)]:
+        raise Temporary(f"Another physical backup is reading from {what}. Wait until it has finished.")
+
+
+def mark_helper(connection: Any) -> None:
+    """Mark a session as a helper (an additional connection of the clone), so that `end_session` also kills it."""
+    query(connection, f"DO GET_LOCK(CONCAT('{CLONE_LOCK}.', CONNECTION_ID()), 0)")
+
+
+def holder(connection: Any, name: str) -> int | None:
+    """Return the ID of the session that holds a lock."""
+    ((session_id,),) = query(connection, "SELECT IS_USED_LOCK(%s)", (name,))
+    return None if session_id is None else int(session_id)
+
+
+def end_session(connection: Any, session_id: int, what: str) -> None:
+    """Kill a session if it holds the clone lock, and wait until it has ended and freed its archived redo.
+
+    Raises:
+        Temporary: The session has not ended in time.
+    """
+    import mysql.connector
+
+    if holder(connection, CLONE_LOCK) != session_id:
+        return
+    # Also kill the clone's additional connections, because the main session cannot end while they are open.
+    # Unless it is killed, a connection that is blocked in a write stays open until `net_write_timeout` expires.
+    for (victim,) in [(session_id,), *query(connection, _HELPERS)]:
+        try:
+            query(connection, f"KILL {victim:d}")
+        except mysql.connector.Error as error:
+            if error.errno != _NO_SUCH_THREAD:
+                raise
+    for _ in poll(END_SECONDS, interval=0.05):
+        if holder(connection, CLONE_LOCK) != session_id:
+            return log("clone-session-ended", server=what, session=session_id)
+    raise Temporary(f"Session {session_id} on {what} was killed, but has not ended after {END_SECONDS:.0f} s.")
+
+
+def abandoned_session(connection: Any) -> int | None:
+    """Return the ID of a clone session whose backup step is no longer running, or None if there is none."""
+    ((clone, monitor),) = query(connection, "SELECT IS_USED_LOCK(%s), IS_USED_LOCK(%s)", (CLONE_LOCK, MONITOR_LOCK))
+    return int(clone) if clone is not None and monitor is None else None

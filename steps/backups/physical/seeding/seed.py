@@ -1,0 +1,338 @@
+"""Creates a cluster whose first server clones a physical backup from this process.
+
+After the clone, the operator's sidecar logs in with the password in the cluster's root Secret, and it does not reset
+that password (sidecar_main.py, 9.1.0-2.2.2). The Secret therefore holds the backup's password until the group exists.
+The sidecar reads `spec.initDB` each time it starts, so a retry can give it a new donor address without deleting the
+cluster.
+"""
+
+from __future__ import annotations
+
+import base64
+import errno
+import os
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
+from functools import partial
+from ipaddress import ip_address
+
+from steps.backups.binlogs.replay.channel import executed
+from steps.backups.loading.grants import allow_partial_revokes
+from steps.backups.loading.rows import Target
+from steps.backups.physical.donor import PORT, Donor, serve
+from steps.backups.physical.seeding import access, recipient
+from steps.backups.physical.seeding.baseline import cloned_gtids, save_baseline
+from steps.backups.physical.seeding.nodes import node_architectures
+from steps.backups.physical.seeding.requirements import ARCHITECTURE_LABEL, architecture, refusal, spec_problems
+from steps.backups.physical.stored import PARAMETERS, PhysicalBackup
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.errors import NotFound
+from steps.clients.kube.pods import backoff_reason, name_of, why_not_ready
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.operator.accounts import revoke_foreign_access
+from steps.cluster.operator.old_volumes import MOST_SERVERS, leftover_claims
+from steps.cluster.spec.innodbcluster import new_password, pod_name
+from steps.cluster.spec.quota import fit_quota
+from steps.cluster.spec.source import lookup
+from steps.cluster.topology import server_addresses
+from steps.cluster.waiting import is_rejected
+from steps.core.errors import Refused, StepError, Temporary, TimedOut
+from steps.core.log import Progress, log
+from steps.core.polling import now, poll
+
+BACKUP_ANNOTATION = "tiphys.dev/physical-backup"
+"""Annotation with the name of the physical backup from which a cluster was created."""
+NEXT_PASSWORD = "nextRootPassword"
+"""Key of the root Secret under which the new cluster's root password is kept during the restore.
+
+Until the group exists, the usual key, `rootPassword`, must contain the password from the backup.
+"""
+STALL_SECONDS = 1800.0
+"""How long a restore may go without progress. It must cover image pulls and crash recovery after the clone."""
+MAX_RESTARTS = 5
+"""Maximum number of times that the server may restart its clone from scratch during one attempt of the step."""
+
+
+class NotStarted(StepError):
+    """A server failed to start or to begin its clone. This does not mean that the backup is damaged."""
+
+
+class HeldBackup(PhysicalBackup):
+    """A physical backup whose data is held back until the event `released` is set.
+
+    In the meantime, the donor sends keep-alives to the cloning server.
+    """
+
+    def __init__(self, backup: PhysicalBackup) -> None:
+        vars(self).update(vars(backup))
+        self.released = threading.Event()
+
+    def frames(self, name: str, skip: Callable[[int], bool] = lambda chunk: False) -> Iterator[bytes]:
+        if name != PARAMETERS:
+            self.released.wait()
+        yield from super().frames(name, skip)
+
+
+def seeded_from(cluster: Object | None) -> str:
+    """Return the physical backup from which Tiphys created a cluster, or an empty string."""
+    return str(lookup(cluster, "metadata", "annotations", BACKUP_ANNOTATION) or "") if cluster else ""
+
+
+def obstacles(kube: Kube, backup: PhysicalBackup, resource: Object) -> list[str]:
+    """Return the reasons why a cluster cannot be created from a backup."""
+    name, secret = name_of(resource), resource["spec"]["secretName"]
+    reasons = spec_problems(backup.manifest, resource["spec"], node_architectures(kube))
+    if claims := leftover_claims(kube, name, MOST_SERVERS):
+        reasons.append(f"PVC {', '.join(claims)} of an earlier cluster would be used instead (choose another name)")
+    if users := [name_of(each) for each in kube.all("innodbclusters") if each["spec"].get("secretName") == secret]:
+        reasons.append(f"Secret {secret} is in use by {', '.join(users)} (choose another name)")
+    elif kube.find("secrets", secret) and kube.secret(secret).get("rootUser", "root") != backup.root_account().user:
+        reasons.append(f"its administrator is {backup.root_account().user}, but Secret {secret} has another rootUser")
+    return reasons
+
+
+def seed(
+    kube: Kube,
+    backup: PhysicalBackup,
+    name: str,
+    build: Callable[[], tuple[Object, Object]],
+    seconds: float = STALL_SECONDS,
+) -> None:
+    """Create a single-server cluster from a backup, or continue an interrupted attempt.
+
+    The new server's event scheduler is left off.
+
+    Args:
+        build: Returns the InnoDBCluster and its root Secret. It is called only if the cluster does not exist.
+        seconds: Maximum time for which the restore may make no progress.
+
+    Raises:
+        Refused: The cluster could not use the backup, or exists and was not created from it. Nothing was changed.
+        StepError: The backup is damaged, or the server rejected it.
+    """
+    manifest, cluster, secret = backup.manifest, kube.find("innodbclusters", name), None
+    if cluster is None:
+        cluster, secret = build()
+        if reasons := obstacles(kube, backup, cluster):
+            raise refusal(manifest.name, reasons)
+    elif seeded_from(cluster) != manifest.name or cluster["metadata"].get("deletionTimestamp"):
+        raise refusal(manifest.name, [f"InnoDBCluster {name} exists, and is not an unfinished restore of it"])
+    elif "initDB" not in cluster["spec"]:
+        return log("cluster-unchanged", cluster=name)
+    held, login = HeldBackup(backup), Credentials("root", new_password())
+    with ExitStack() as stack:
+        stack.callback(held.released.set)
+        donor = stack.enter_context(_donor(held, login))
+        clone = {"donorUrl": f"root@{donor.host}:{donor.port}", "secretKeyRef": {"name": f"{name}-clone-donor"}}
+        if secret:
+            cluster = _create(kube, backup, cluster, secret, clone)
+        stack.enter_context(_donor_secret(kube, cluster, login))
+        kube.patch("innodbclusters", name, {"spec": {"initDB": {"clone": clone}}})
+        log("clone-offered", backup=manifest.name, donor=f"{donor.host}:{donor.port}", bytes=donor.total)
+        target = _wait_for_group(kube, name, held, donor, seconds)
+    _take_over(kube, cluster, backup, target)
+    kube.patch("innodbclusters", name, {"spec": {"initDB": None}})
+
+
+def _own_address() -> str:
+    """Return an IPv4 address of this pod, preferably the one that it uses to reach the API server.
+
+    Raises:
+        Refused: The pod has only IPv6 addresses, which CLONE INSTANCE does not accept.
+    """
+    api = os.environ.get("KUBERNETES_SERVICE_HOST") or "127.0.0.1"
+    if ":" not in api:
+        with socket.socket(type=socket.SOCK_DGRAM) as probe:
+            probe.connect((api, 443))  # Connecting a UDP socket only selects a route and sends nothing.
+            return str(probe.getsockname()[0])
+    # The kubelet lists all addresses of a dual-stack pod under its host name in /etc/hosts.
+    with suppress(OSError):
+        if not ip_address(address := socket.gethostbyname(socket.gethostname())).is_loopback:
+            return address
+    raise Refused(
+        "This step's pod has no IPv4 address, and MySQL cannot clone from an IPv6 address. Use a Kubernetes cluster "
+        "with IPv4 or dual-stack networking, or choose a backup that was made with method=tiphys."
+    )
+
+
+@contextmanager
+def _donor(backup: PhysicalBackup, login: Credentials) -> Iterator[Donor]:
+    """Serve a backup on this pod's IPv4 address."""
+    host = _own_address()
+    allowed = access.configured_networks()
+    with ExitStack() as stack:
+        try:
+            donor = stack.enter_context(serve(backup, host, PORT, login, allowed))
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+            # Use any free port. The default port can be taken on the local platform, where all pods share one IP.
+            donor = stack.enter_context(serve(backup, host, 0, login, allowed))
+        yield donor
+
+
+def _patch_secret(kube: Kube, name: str, values: dict[str, str | None]) -> None:
+    data = {key: value and base64.b64encode(value.encode()).decode() for key, value in values.items()}
+    kube.patch("secrets", name, {"data": data})
+
+
+def _create(kube: Kube, backup: PhysicalBackup, resource: Object, secret: Object, clone: Object) -> Object:
+    root, spec = backup.root_account(), resource["spec"]
+    if kube.find("secrets", name_of(secret)) is None:
+        kube.create("secrets", secret)
+        log("secret-created", secret=name_of(secret))
+    values = kube.secret(name_of(secret))
+    own = values.get(NEXT_PASSWORD) or values.get("rootPassword") or new_password()
+    cloned = {"rootUser": root.user, "rootHost": root.host, "rootPassword": root.password}
+    _patch_secret(kube, name_of(secret), {**cloned, NEXT_PASSWORD: own})
+    if len(node_architectures(kube)) > 1:
+        needed = architecture(backup.recording.settings["version_compile_machine"])
+        spec.setdefault("podSpec", {}).setdefault("nodeSelector", {})[ARCHITECTURE_LABEL] = needed
+    spec.update(instances=1, initDB={"clone": clone})
+    resource["metadata"].setdefault("annotations", {})[BACKUP_ANNOTATION] = backup.manifest.name
+    fit_quota(kube, resource)
+    created = kube.create("innodbclusters", resource)
+    log("cluster-created", cluster=name_of(resource), servers=1, backup=backup.manifest.name)
+    return created
+
+
+@contextmanager
+def _donor_secret(kube: Kube, cluster: Object, login: Credentials) -> Iterator[None]:
+    """Keep the donor's password in a Secret during the `with` block. The operator needs it to connect to the donor."""
+    name = f"{name_of(cluster)}-clone-donor"
+    owner = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "name": name_of(cluster)}
+    owner["uid"] = cluster["metadata"]["uid"]
+    metadata = {"name": name, "labels": {"app.kubernetes.io/part-of": "tiphys"}, "ownerReferences": [owner]}
+    if (found := kube.find("secrets", name)) is None:
+        values = {"rootPassword": login.password}
+        kube.create("secrets", {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": values})
+    elif [each["uid"] for each in found["metadata"].get("ownerReferences", ())] == [owner["uid"]]:
+        _patch_secret(kube, name, {"rootPassword": login.password})
+    else:
+        raise StepError(f"Secret {name} does not belong to this restore. Rename it, and run the restore again.")
+    try:
+        yield
+    finally:
+        with suppress(NotFound):
+            kube.delete("secrets", name)
+
+
+def _wait_for_group(kube: Kube, name: str, backup: HeldBackup, donor: Donor, seconds: float) -> Target:
+    """Wait until the first server has cloned the backup and become the primary, and return that server.
+
+    While waiting, run the SQL that the server needs in each phase of the clone.
+    """
+    bar, logged = Progress(f"clone {backup.manifest.name}", donor.total, "bytes"), ""
+    errors: dict[int, str] = {}  # The error of each failed clone, by the number of clones that had started.
+    failure: type[StepError] = NotStarted
+    for _ in (attempts := poll(seconds, interval=0.5)):
+        # Ignore a temporary S3 failure, because the cloning server reconnects to the donor and resumes by itself.
+        if not isinstance(donor.failure, Temporary):
+            donor.check()
+        try:
+            state = _advance(kube, name, backup, donor, partial(errors.__setitem__, len(donor.playbacks)))
+        except Temporary as error:
+            state = str(error)
+        if isinstance(state, Target):
+            bar.finish()
+            return state
+        _check_repeated(name, backup.manifest.name, list(errors.values()))
+        if change := donor.sent - bar.done:  # The byte count drops if the clone has restarted.
+            attempts.deadline = now() + seconds
+            bar.advance(change)
+            failure = TimedOut
+        if state != logged:
+            log("condition-unmet", goal=f"{name} has cloned the backup", missing=(logged := state))
+        if (restarts := len(donor.playbacks) - 1) > MAX_RESTARTS:
+            problem = f"restarted its clone {restarts} times"
+            break
+    else:
+        problem = f"made no progress for {seconds:.0f} s"
+    donor.check()
+    error_text = next(reversed(errors.values()), donor.recipient_error)
+    last = f" Its last clone error was: {error_text}." if error_text else ""
+    raise failure(f"{name} {problem}: {logged}.{last} {_advice(name, donor)}")
+
+
+def _check_repeated(name: str, backup: str, errors: list[str]) -> None:
+    """Raise StepError if the last two clones failed with the same error number, with which each message ends."""
+    if len(errors) > 1 and errors[-1].split()[-1] == errors[-2].split()[-1]:
+        raise StepError(
+            f"{name} failed twice to clone {backup}: {errors[-1]}. Check the log of the container mysql in pod "
+            f"{pod_name(name, 0)}. Then delete the cluster and its volume, and restore again. If the backup is the "
+            "cause, choose another one, or try `step unpack-backup`."
+        )
+
+
+def _advice(name: str, donor: Donor) -> str:
+    advice = (
+        f"Check the log of the container sidecar in pod {pod_name(name, 0)}, and that the pod may connect to port "
+        f"{donor.port} of this step."
+    )
+    if refused := sorted(donor.refused.copy()):
+        advice += (
+            f" The step refused connections from {', '.join(refused[:5])}. If a service mesh or NAT gives that address "
+            f"to the pod's connections, add it to {access.SETTING} in the ConfigMap tiphys-settings."
+        )
+    return f"{advice} Then run it again."
+
+
+def _advance(
+    kube: Kube, name: str, backup: HeldBackup, donor: Donor, on_failure: Callable[[str], None]
+) -> Target | str:
+    """Check the clone's progress on the new cluster's first server, and run the SQL that the current phase requires.
+
+    Return the server once it is the primary. Until then, return a description of what the restore is waiting for.
+    """
+    cluster, pods = kube.cluster(name), kube.servers(name)
+    donor.allowed = access.allowed_networks(next((pod for pod in pods if name_of(pod) == pod_name(name, 0)), None))
+    if is_rejected(cluster) and not pods:
+        raise NotStarted(f"The operator rejected {name}. For the reason, run: kubectl describe innodbcluster {name}")
+    if not (address := server_addresses(pods).get(pod_name(name, 0))):
+        reason = pods and (backoff_reason(pods[0]) or why_not_ready(pods[0]))
+        return f"{pod_name(name, 0)}: {reason or 'has not started'}"
+    current, values = root_credentials(kube, cluster), kube.secret(cluster["spec"]["secretName"])
+    passwords = filter(None, [current.password, values.get(NEXT_PASSWORD), backup.root_account().password])
+    logins = (replace(current, password=password) for password in dict.fromkeys(passwords))
+    if (root := next((login for login in logins if recipient.accepts(address, login)), None)) is None:
+        return f"the server does not accept {current.user} yet"
+    with session(address, SERVER_PORT, root, what=pod_name(name, 0)) as connection:
+        if not backup.released.is_set():
+            recipient.hold_back(connection)
+            backup.released.set()
+        recipient.undo_replica_role(connection)
+        if lookup(cluster, "status", "createTime"):
+            return (
+                "the group has no primary" if query(connection, "SELECT @@read_only")[0][0] else Target(address, root)
+            )
+        if not recipient.watch_clone(connection, f"{donor.host}:{donor.port}", on_failure):
+            return "the clone has not finished"
+        recipient.remove_channels(connection)
+        conditions = {each["type"]: each["status"] for each in lookup(pods[0], "status", "conditions") or ()}
+        if conditions.get("mysql.oracle.com/configured") == "True":
+            private = kube.secret(f"{name}-privsecrets")
+            operator = replace(root, user=private["clusterAdminUsername"], password=private["clusterAdminPassword"])
+            if not recipient.accepts(address, operator):
+                recipient.admit_operator(connection, operator)
+    return "the operator has not created the group yet"
+
+
+def _take_over(kube: Kube, cluster: Object, backup: PhysicalBackup, target: Target) -> None:
+    """Check the cloned GTIDs, remove the source's accounts and channels, and set the new cluster's root password."""
+    manifest, secret = backup.manifest, cluster["spec"]["secretName"]
+    with target.session() as connection:
+        gtids = cloned_gtids(manifest, executed(connection))
+        save_baseline(connection, manifest, gtids, target.credentials.user)
+    recipient.remove_source_state(target, manifest)
+    revoke_foreign_access(kube, name_of(cluster), target.host, target.credentials, manifest.settings.operator_accounts)
+    if manifest.settings.variables.get("partial_revokes") == "ON":
+        allow_partial_revokes(target)
+    values = kube.secret(secret)
+    password = values.get(NEXT_PASSWORD) or values["rootPassword"]
+    recipient.set_root_password(target, password)
+    _patch_secret(kube, secret, {"rootPassword": password, NEXT_PASSWORD: None})
+    log("clone-restored", backup=manifest.name, cluster=name_of(cluster), gtid_executed=str(gtids))

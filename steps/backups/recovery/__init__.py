@@ -1,0 +1,1 @@
+"""Point-in-time recovery, which replays the binlog archive on a restored backup."""

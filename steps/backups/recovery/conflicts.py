@@ -1,0 +1,108 @@
+"""Handles the conflicts that skipped transactions and excluded tables cause in a point-in-time recovery.
+
+Conflicts are detected before any rows are loaded. If the user accepts them, they are skipped during the replay.
+"""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from steps.backups.binlogs.impact.analysis import Copy, analyze
+from steps.backups.binlogs.impact.checks import TransactionRefused, log_conflicts, read_copy, refuse_conflicts
+from steps.backups.binlogs.impact.script import Script
+from steps.backups.binlogs.replay.channel import replay
+from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.binlogs.values import parse_gtid
+from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.encryption import Keyring
+from steps.backups.loading.rows import Target
+from steps.backups.recovery.replay_settings import replay_relaxed
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.cluster.restores.recovery import RecoveryState
+from steps.core.errors import StepError
+from steps.core.log import log
+
+_DATA_ERRORS = frozenset(
+    {1032, 1048, 1062, 1138, 1264, 1265, 1406, 1451, 1452, 1526, 3819, 13146}  # Invalid, missing or duplicate rows.
+    | {1050, 1051, 1054, 1060, 1061, 1068, 1072, 1091, 1146, 1356, 3822}  # Table and view definition errors.
+    | {1506, 1553, 1701, 1822, 1824, 1826, 3730, 3734, 3780}  # Foreign key definition errors.
+    | {1481, 1493, 1503, 1507, 1517, 1737}  # Partitioning errors.
+    | {1304, 1305, 1359, 1360, 1396, 1410, 1537, 1539}  # Errors about stored programs and accounts.
+)
+"""Applier errors that a skipped transaction or an excluded table can cause.
+
+Other errors, such as a full disk, always stop the replay.
+"""
+
+
+def foresee(
+    plan: RecoveryPlan, dump: RestorePlan, administrator: str, invisible_key: bool, accept_missing: bool
+) -> Script:
+    """Log a recovery plan's conflicts before its backup is loaded. Raise Refused unless they are accepted."""
+    fold_case = dump.settings.variables.get("lower_case_table_names", "0") != "0"
+    copy = Copy(administrator=administrator, invisible_key=invisible_key, fold_case=fold_case)
+    return _analyze(plan, copy, dump, accept_missing)
+
+
+def replay_around_conflicts(
+    connection: Any,
+    target: Target,
+    plan: RecoveryPlan,
+    state: RecoveryState,
+    script: Script | None,
+    accept_missing: bool,
+) -> tuple[dict[Gtid, list[str]], list[str]]:
+    """Replay a recovery plan on a server that has loaded the plan's backup.
+
+    `script` is the result of analyzing the plan with `foresee`, or None if this run skipped that analysis.
+
+    Some conflicts show up only during the replay, because they depend on the rows in the server. For example, if a
+    TRUNCATE is skipped, a later INSERT can fail with a duplicate key. With `accept_missing`, the affected table is
+    reported and the replay continues.
+
+    Returns:
+        The transactions that were withheld from the server, and the objects that differ from the source.
+    """
+    copy = read_copy(connection, target.credentials.user)
+    if script is None or copy.missing or copy.fold_case:
+        # If objects of the backup could not be restored, accept the predicted conflicts even without `accept_missing`.
+        # A run that could not restore some objects is reported as incomplete in any case.
+        script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing or bool(copy.missing))
+    # Record the GTIDs that this recovery skips, so that a later run cannot apply those transactions out of order.
+    state.skipped = str(GtidSet.parse(state.skipped) | plan.skipped)
+    state.save(connection)
+    while True:
+        try:
+            run = partial(replay, target.host, target.credentials, plan, Keyring.read(os.environ), script)
+            return replay_relaxed(connection, target, state, run), [conflict.subject for conflict in script.conflicts]
+        except TransactionRefused as error:
+            partial_copy = plan.skipped or plan.backup.exclude
+            if not partial_copy or error.number not in _DATA_ERRORS or state.refused.get(error.gtid) == "":
+                raise
+            if not accept_missing:
+                raise StepError(
+                    f"{error} If a skipped transaction or an excluded table is the cause, you can set "
+                    "accept-missing=true. The recovery then omits this change and all later changes to the affected "
+                    "tables, and lists those tables."
+                ) from error
+            log("transaction-refused", gtid=error.gtid, error=error.number, reason=error.detail)
+            # The first time that a transaction fails, omit only the table that the error names.
+            # If the same transaction fails again, omit every table that it changes.
+            state.refused[error.gtid] = "" if error.gtid in state.refused else error.detail
+            state.save(connection)
+            script = _analyze(plan, replace(copy, refused=_refusals(state)), None, accept_missing)
+
+
+def _analyze(plan: RecoveryPlan, copy: Copy, dump: RestorePlan | None, accept_missing: bool) -> Script:
+    script = analyze(plan, Keyring.read(os.environ), copy, dump)
+    if not accept_missing:
+        refuse_conflicts(script)
+    log_conflicts(script)
+    return script
+
+
+def _refusals(state: RecoveryState) -> dict[Gtid, str]:
+    return {parse_gtid("refused", gtid): message for gtid, message in state.refused.items()}

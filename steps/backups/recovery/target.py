@@ -1,0 +1,147 @@
+"""Parses the options of a point-in-time recovery and builds its plan."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Collection
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any
+
+from steps.backups.binlogs.archive.history_choice import check_unambiguous
+from steps.backups.binlogs.archive.installations import recovery_sources
+from steps.backups.binlogs.archive.layout import archives_of
+from steps.backups.binlogs.replay.plan import NotArchivedYet, RecoveryPlan, RecoveryTarget, plan_recovery
+from steps.backups.binlogs.values import parse_gtid, parse_gtids, parse_moment
+from steps.backups.catalog.foreign_dumps import is_foreign
+from steps.backups.catalog.listing import find_backup, parse_time, read_catalog
+from steps.backups.catalog.partial_backups import log_choice
+from steps.backups.encryption import Keyring
+from steps.backups.recovery.source_cluster import check_not_forked, find_source, warn_if_stale
+from steps.clients.kube.client import Kube
+from steps.clients.s3.bucket import Bucket
+from steps.core.declare import option
+from steps.core.errors import BadParameters, StepError
+from steps.core.log import log
+from steps.core.parameters import Text
+from steps.core.polling import poll
+
+MOMENT = Text("a time such as 2026-12-18T10:00:00+09:00, or latest", "A-Za-z0-9:.,+/_=@() -", 100)
+GTIDS = Text("a GTID such as UUID:42", "A-Za-z0-9_:, -", 4000, form="gtids")
+ARCHIVER_SECONDS = 20.0
+"""How long to wait for the binlog archive to catch up if the recovery target has not been archived yet."""
+
+
+def recovery_options(function: Callable[..., Any]) -> Callable[..., Any]:
+    for name, kind, text in (
+        ("--skip-gtid", GTIDS, "Replay the binlog archive without these transactions (a GTID set)."),
+        ("--before-gtid", GTIDS, "Replay the binlog archive, and stop just before this transaction."),
+        ("--until-gtid", GTIDS, "Replay the binlog archive, and stop just after this transaction."),
+        (
+            "--until",
+            MOMENT,
+            (
+                "Replay the binlog archive up to this time, including its time zone (2026-12-18T10:00:00+09:00). "
+                "Use latest to replay the whole archive. backup=latest then selects the newest backup before the "
+                "target, or a more complete one that is up to a week older."
+            ),
+        ),
+    ):
+        function = option(name, type=kind, default=None, help=text)(function)
+    return function
+
+
+def parse_target(
+    until: str | None, until_gtid: str | None, before_gtid: str | None, skip_gtid: str | None, *, partial: bool = False
+) -> RecoveryTarget | None:
+    """Return the recovery target, or None if the options request only a plain restore.
+
+    Raises:
+        BadParameters: A value is invalid, two values conflict, or the restore is `partial`.
+    """
+    if not (until or until_gtid or before_gtid or skip_gtid):
+        return None
+    if len(list(filter(None, (until, until_gtid, before_gtid)))) > 1:
+        raise BadParameters("until, until-gtid and before-gtid each set the recovery target. Specify only one of them.")
+    if partial:
+        raise BadParameters(
+            "A point-in-time recovery restores a whole cluster, so it cannot be combined with schemas, tables or "
+            "replace. To recover single tables, run recover-table."
+        )
+    until_time = parse_moment("until", until) if until and until.strip().lower() != "latest" else None
+    if until_time and (until_time - datetime.now(UTC)).total_seconds() > ARCHIVER_SECONDS:
+        raise BadParameters(f"until={until} is in the future. Check its time zone, or use until=latest.")
+    return RecoveryTarget(
+        until=until_time,
+        until_gtid=parse_gtid("until-gtid", until_gtid) if until_gtid else None,
+        before_gtid=parse_gtid("before-gtid", before_gtid) if before_gtid else None,
+        skip=parse_gtids("skip-gtid", skip_gtid or ""),
+    )
+
+
+def find_plan(
+    bucket: Bucket,
+    backup: str,
+    cluster: str,
+    namespace: str,
+    target: RecoveryTarget,
+    kube: Kube | None = None,
+    into: str = "",
+    physical: Collection[str] = (),
+) -> RecoveryPlan:
+    """Plan a recovery from the named backup, or from the cluster's most suitable backup if `backup` is ``latest``.
+
+    Args:
+        cluster: The cluster that ``latest`` refers to.
+        kube: Used to check whether the source cluster was recreated, or has diverged from its binlog archive.
+        into: The name of the cluster to recover into.
+        physical: The names of the physical backups that may be used.
+
+    Raises:
+        StepError: The backup does not exist, or the binlog archive does not cover the range from the backup to the
+            target.
+    """
+    catalog = read_catalog(bucket, leftovers=False)
+    if backup in catalog.unreadable:
+        raise StepError(f"Backup {backup} cannot be read: {catalog.unreadable[backup]}")
+    for name, reason in catalog.unreadable.items():
+        log("backup-unreadable", backup=name, why=reason)
+    catalog = replace(catalog, backups=[item for item in catalog.backups if not item.physical or item.name in physical])
+    named = [item for item in catalog.backups if item.name == backup]
+    if not (backups := catalog.latest(cluster, namespace, physical=True) if backup == "latest" else named):
+        if not is_foreign(backup):
+            # Call `find_backup` only for its error, which lists the existing backups.
+            find_backup(bucket, backup, cluster, namespace)
+        raise BadParameters(
+            f"{backup} is not a Tiphys backup, so it has no binlog archive. Use backup=latest or the name of a "
+            "Tiphys backup."
+        )
+    cluster, namespace, source = backups[0].cluster, backups[0].namespace, find_source(kube, backups[0])
+    created = parse_time(source["metadata"]["creationTimestamp"]) if source else None
+    recreated = created if into == cluster else None
+    backups, foreign = recovery_sources(bucket, catalog, backups, backup == "latest", recreated)
+    ignored = None
+    if created and into == cluster and (earlier := [item for item in backups if item.begin < created]):
+        # The target cluster was deleted and recreated under the same name.
+        # Use only the backups and binlogs from before the cluster was recreated.
+        backups, ignored, created = earlier, created, None
+    for _ in poll(ARCHIVER_SECONDS, interval=1):
+        archives = [item for item in archives_of(bucket, namespace, cluster) if not item.history.is_of_cluster(ignored)]
+        archives = [item for item in archives if item.history.name not in foreign]
+        if backup == "latest":
+            check_unambiguous(archives, backups, target.named)
+        try:
+            plan = plan_recovery(bucket, backups, target, Keyring.read(os.environ), archives, created)
+            break
+        except NotArchivedYet as error:
+            not_archived = error
+    else:
+        raise not_archived
+    if target.is_latest:
+        extent = plan.archive.extent()
+        if kube and source and not ignored:
+            check_not_forked(kube, source, extent, backups)
+        warn_if_stale(extent)
+    log("recovery-planned", backup=plan.backup.name, transactions=len(plan.gtids), gtids=str(plan.gtids))
+    log_choice(plan.backup, catalog.of(cluster, namespace))
+    return plan

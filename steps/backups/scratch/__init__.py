@@ -1,0 +1,1 @@
+"""Scratch clusters, into which a backup is restored for a verification or a table recovery."""

@@ -1,0 +1,326 @@
+"""Creates and removes a verification's scratch cluster, which is labeled with the workflow that owns it.
+
+The exit handler `verify-remove` normally deletes the cluster and its Secret. If the workflow was terminated or no
+longer exists, `reap` deletes them. The cluster and the Secret also have an owner reference to the workflow, so
+Kubernetes garbage-collects them.
+
+The volumes contain a copy of the data and would outlive the cluster. The cluster is therefore recorded in the cleanup
+journal (:mod:`steps.cluster.locks.journal`) before it is created, and stays there until its volumes are deleted. A
+finalizer would not work, because Oracle's operator overwrites the list of finalizers (cluster_api.py, 9.1).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import math
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from steps.backups.scratch.records import (
+    ORDER,
+    SCRATCH,
+    ScratchTimes,
+    VerificationRequest,
+    dump_record,
+    load_record,
+    now,
+)
+from steps.backups.scratch.spec import scratch_fields, source_from_backup
+from steps.clients.kube import client
+from steps.clients.kube.client import CLUSTER_LABEL, Kube, Object
+from steps.clients.kube.errors import NotFound
+from steps.clients.kube.owner import owner_of
+from steps.clients.kube.retry import retry_on_conflict
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks import journal
+from steps.cluster.locks.cluster_lock import ClusterLock
+from steps.cluster.operator.old_volumes import MOST_SERVERS
+from steps.cluster.spec.innodbcluster import (
+    DRILLS_LABEL,
+    ENVIRONMENT_LABEL,
+    ClusterRequest,
+    claim_name,
+    new_cluster,
+    new_password,
+    root_secret,
+    secret_name,
+    version_for,
+)
+from steps.cluster.spec.innodbcluster import SCRATCH_LABEL as LABEL
+from steps.cluster.spec.quota import fit_quota
+from steps.cluster.spec.scratch_tls import add_certificates
+from steps.cluster.spec.source import SourceSpec
+from steps.cluster.waiting import wait_until
+from steps.core import polling
+from steps.core.declare import artifact, input_file, option, outputs_folder, step, target_options
+from steps.core.errors import Refused, Temporary
+from steps.core.log import log
+from steps.core.parameters import OBJECT_NAME
+
+NAME = "verify-backup"
+"""The runbook name under which scratch clusters are recorded in the cleanup journal."""
+OLD_FINALIZER = "tiphys.dev/scratch"
+REQUESTED = "tiphys.dev/requested-at"
+"""Annotation that records when the scratch cluster was requested, as an ISO timestamp with milliseconds."""
+
+GRACE_SECONDS = 5
+"""Grace period of a scratch server's pod. It cuts short the 60 s that the operator's preStop hook sleeps.
+
+The data is discarded, so the server needs no clean shutdown. A shorter grace period in the deletion request would not
+help, because the StatefulSet deletes the pods. The operator connects to the server during this period; if the server is
+already gone, it retries for 16 s.
+"""
+
+REMOVE_SECONDS = 240.0
+"""Timeout for a scratch cluster's servers to stop when it is removed."""
+
+
+@dataclass(frozen=True)
+class VerifyScratchOutputs:
+    scratch: Path = artifact("The times at which the scratch cluster was requested and became ready.", SCRATCH)
+
+
+@step("verify-scratch")
+@option("--namespace", required=True, type=OBJECT_NAME, help="Namespace of the scratch cluster.")
+@option("--workflow", required=True, type=OBJECT_NAME, help="Name of the workflow that owns the scratch cluster.")
+@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+def verify_scratch(namespace: str, workflow: str, order: Path) -> VerifyScratchOutputs:
+    """Create the scratch cluster and wait until its servers are ONLINE."""
+    request = load_record(VerificationRequest, order)
+    # For a physical backup, the verify-restore step creates the scratch cluster.
+    # The operator clones the data from the verify-restore pod, so the cluster spec needs that pod's address.
+    if request.is_physical:
+        times = ScratchTimes(request.scratch, now(), now(), version_for(request.server_version), request.servers)
+    else:
+        times = start_scratch(client.connect(namespace), request, workflow)
+    path = outputs_folder() / SCRATCH
+    path.write_bytes(dump_record(times))
+    return VerifyScratchOutputs(path)
+
+
+def start_scratch(kube: Kube, request: VerificationRequest, workflow: str) -> ScratchTimes:
+    """Create the scratch cluster if needed, wait until its servers are ONLINE, and turn off their event schedulers."""
+    cluster = create_or_resume(kube, request, workflow)
+    requested = str(cluster["metadata"]["annotations"][REQUESTED])
+    credentials = root_credentials(kube, cluster)
+    snapshot = wait_until(
+        kube,
+        request.scratch,
+        credentials,
+        lambda current: current.missing(request.servers, 0),
+        what=f"scratch cluster {request.scratch}: {request.servers} members ONLINE",
+        deadline=polling.now() + request.timeout_seconds,
+    )
+    assert snapshot.topology.primary is not None
+    version = snapshot.topology.primary.version
+    for member in snapshot.topology.members:
+        with session(member.address, SERVER_PORT, credentials, what=member.pod) as connection:
+            stop_events(connection)
+    log("scratch-cluster-ready", cluster=request.scratch, version=version)
+    return ScratchTimes(request.scratch, requested, now(), version, request.servers)
+
+
+def stop_events(connection: Any) -> None:
+    """Disable a server's event scheduler persistently, so that events cannot change rows before the comparison."""
+    if query(connection, "SELECT @@global.event_scheduler")[0][0] != "DISABLED":
+        query(connection, "SET PERSIST event_scheduler = OFF")
+
+
+@step("verify-remove")
+@target_options
+@option("--workflow", required=True, type=OBJECT_NAME, help="Name of the workflow that owns the scratch cluster.")
+def verify_remove(namespace: str, cluster: str, workflow: str) -> None:
+    """Delete this workflow's scratch cluster with its volumes and Secret. Other clusters are not touched."""
+    kube = client.connect(namespace)
+    remove(kube, scratch_name(cluster, workflow), workflow)
+    journal.remove(kube, workflow)
+
+
+def scratch_name(cluster: str, workflow: str) -> str:
+    """Return the deterministic name of a workflow's scratch cluster, at most 28 characters long."""
+    return f"verify-{cluster[:14].rstrip('-')}{_name_suffix(workflow)}"
+
+
+def _name_suffix(workflow: str) -> str:
+    return f"-{hashlib.sha256(workflow.encode()).hexdigest()[:6]}"
+
+
+def _is_scratch_of(cluster: Object, workflow: str) -> bool:
+    """Return whether a cluster is a workflow's scratch cluster. Both its label and its name must match."""
+    metadata = cluster["metadata"]
+    return (metadata.get("labels") or {}).get(LABEL) == workflow and str(metadata["name"]).endswith(
+        _name_suffix(workflow)
+    )
+
+
+def scratch_cluster(
+    name: str,
+    workflow: str,
+    source: Object | None,
+    owner: Object | None,
+    order: VerificationRequest,
+    stored: SourceSpec | None = None,
+) -> Object:
+    """Build the InnoDBCluster resource for a scratch cluster.
+
+    Args:
+        source: The cluster whose backup is verified, or None if it no longer exists.
+        owner: Owner reference to the workflow, or None outside a workflow.
+        stored: The spec to use if the source no longer exists.
+    """
+    resource = new_cluster(
+        name, ClusterRequest(servers=order.servers, routers=0, environment="test", drills="forbidden")
+    )
+    version = version_for(order.server_version)
+    resource["spec"].update({"version": version} if version else {})
+    if model := SourceSpec.of({"metadata": {"name": order.cluster}, **source}) if source else stored:
+        resource["spec"].update(scratch_fields(model, name))
+    pod_spec = resource["spec"].get("podSpec") or {}
+    resource["spec"]["podSpec"] = {**pod_spec, "terminationGracePeriodSeconds": GRACE_SECONDS}
+    metadata = resource["metadata"]
+    metadata["labels"] = {
+        "app.kubernetes.io/part-of": "tiphys",
+        LABEL: workflow,
+        ENVIRONMENT_LABEL: "test",
+        DRILLS_LABEL: "forbidden",
+    }
+    metadata["annotations"] = {REQUESTED: now()}
+    if owner:
+        metadata["ownerReferences"] = [owner]
+    return resource
+
+
+def create_or_resume(kube: Kube, order: VerificationRequest, workflow: str) -> Object:
+    """Create the scratch cluster, or return the one that an earlier attempt of this workflow created.
+
+    Raises:
+        Refused: Another cluster has the same name, or the cluster is being deleted.
+        BadParameters: The cleanup journal does not exist.
+    """
+    name = order.scratch
+    found = kube.find("innodbclusters", name)
+    if found is not None:
+        if (found["metadata"].get("labels") or {}).get(LABEL) != workflow or found["metadata"].get("deletionTimestamp"):
+            raise Refused(
+                f"InnoDBCluster {name} is not this run's scratch cluster, or is being deleted. Start a new "
+                "verification."
+            )
+        log("scratch-cluster-found", cluster=name)
+        return found
+    resource, secret = new_scratch(kube, order, workflow)
+    if kube.find("secrets", secret_name(name)) is None:
+        kube.create("secrets", secret)
+    fit_quota(kube, resource)
+    resource = kube.create("innodbclusters", resource)
+    log("scratch-cluster-created", cluster=name, servers=order.servers, version=resource["spec"].get("version", ""))
+    return resource
+
+
+def new_scratch(kube: Kube, order: VerificationRequest, workflow: str) -> tuple[Object, Object]:
+    """Record the scratch cluster in the cleanup journal, and return the InnoDBCluster and Secret to create."""
+    name = order.scratch
+    # Do not overwrite a cleanup journal entry that another runbook in this workflow has written.
+    # An existing journal entry is enough, because the cleanup of its runbook also removes the scratch cluster.
+    if (entry := journal.find(kube, workflow)) is None or entry.lock.fault == NAME:
+        journal.add(kube, name, ClusterLock(workflow, NAME, now()))
+    owner = owner_of(kube, workflow)
+    source = kube.find("innodbclusters", order.cluster)
+    stored = (
+        None if source else source_from_backup(kube, order.cluster_spec, order.backup, authenticated=order.encrypted)
+    )
+    resource = scratch_cluster(name, workflow, source, owner, order, stored)
+    secret = root_secret(name, new_password())
+    add_certificates(resource, secret, kube.namespace)
+    secret["metadata"]["labels"][LABEL] = workflow
+    if owner:
+        secret["metadata"]["ownerReferences"] = [owner]
+    return resource, secret
+
+
+def is_scratch(cluster: Object) -> bool:
+    return LABEL in (cluster["metadata"].get("labels") or {})
+
+
+def remove(kube: Kube, name: str, workflow: str, seconds: float = REMOVE_SECONDS) -> bool:
+    """Delete a scratch cluster, its volumes and its Secret. Return whether the cluster or any volume existed.
+
+    Args:
+        workflow: The owning workflow. A cluster of another workflow is not touched.
+        seconds: Timeout for each of two waits: for the servers to stop, and for the operator to remove its finalizers.
+            The first wait is extended if the pods' grace period is longer.
+
+    Raises:
+        Temporary: A timeout expired. Calling this again continues the removal.
+    """
+    found = kube.find("innodbclusters", name)
+    if found is not None and not _is_scratch_of(found, workflow):
+        log("scratch-cluster-skipped", cluster=name, why=f"it is not the scratch cluster of {workflow}")
+        return False
+    if found is not None and not found["metadata"].get("deletionTimestamp"):
+        kube.delete("innodbclusters", name, uid=str(found["metadata"]["uid"]))
+        log("scratch-cluster-deletion-started", cluster=name)
+    # Wait for the server pods to stop before deleting their volumes, or the volumes would be recreated.
+    for elapsed in polling.poll(math.inf, interval=0.5):
+        if not (pods := kube.all("pods", f"{CLUSTER_LABEL}={name}")):
+            break
+        # Wait at least for the pods' termination grace period.
+        # The scratch clusters of earlier releases have the operator's default of 120 s.
+        timeout = max(seconds, *(float(pod["metadata"].get("deletionGracePeriodSeconds") or 0) for pod in pods))
+        if elapsed > timeout:
+            raise Temporary(f"{len(pods)} pods of scratch cluster {name} have not stopped in {timeout:.0f} s")
+    claims = [claim for claim in kube.all("persistentvolumeclaims") if _belongs(claim, name)]
+    for claim in claims:
+        _delete(kube, "persistentvolumeclaims", str(claim["metadata"]["name"]))
+    secret = kube.find("secrets", secret_name(name))
+    if secret is not None and (secret["metadata"].get("labels") or {}).get(LABEL) == workflow:
+        _delete(kube, "secrets", secret_name(name))
+    retry_on_conflict(
+        lambda: _remove_finalizer(kube, name), f"The finalizer of scratch cluster {name} could not be removed"
+    )
+    if not any(kube.find("innodbclusters", name) is None for _ in polling.poll(seconds, interval=0.5)):
+        raise Temporary(f"Scratch cluster {name} is being deleted, but the operator has not removed its finalizers yet")
+    log("scratch-cluster-removed", cluster=name, volumes=len(claims), there_was_one=found is not None)
+    return found is not None or bool(claims)
+
+
+def _remove_finalizer(kube: Kube, name: str) -> None:
+    """Remove the finalizer that Tiphys 0.1.0 and earlier added to scratch clusters. Nothing else removes it."""
+    found = kube.find("innodbclusters", name)
+    finalizers = (found or {"metadata": {}})["metadata"].get("finalizers") or []
+    if found is not None and OLD_FINALIZER in finalizers:
+        patch = {"metadata": {"finalizers": [finalizer for finalizer in finalizers if finalizer != OLD_FINALIZER]}}
+        kube.patch("innodbclusters", name, patch, resource_version=str(found["metadata"]["resourceVersion"]))
+
+
+def _belongs(claim: Object, cluster: str) -> bool:
+    labels = claim["metadata"].get("labels") or {}
+    names = {claim_name(cluster, ordinal) for ordinal in range(MOST_SERVERS)}
+    return labels.get(CLUSTER_LABEL, cluster) == cluster and claim["metadata"]["name"] in names
+
+
+def _delete(kube: Kube, resource: str, name: str) -> None:
+    try:
+        kube.delete(resource, name)
+    except NotFound:
+        log("object-missing", what=f"{resource}/{name}")
+
+
+def orphans(clusters: Collection[Object], phases: Mapping[str, str], over: Collection[str]) -> list[tuple[str, str]]:
+    """Return the name and workflow of each scratch cluster whose workflow has ended or no longer exists.
+
+    Args:
+        clusters: The InnoDBClusters. List them before the workflows, or a new workflow's cluster could look orphaned.
+        phases: The phase of every workflow, by name.
+        over: The phases that mean a workflow has ended.
+    """
+    found = []
+    for cluster in clusters:
+        workflow = (cluster["metadata"].get("labels") or {}).get(LABEL)
+        if workflow is None or not _is_scratch_of(cluster, workflow):
+            continue
+        if workflow not in phases or phases[workflow] in over:
+            found.append((str(cluster["metadata"]["name"]), str(workflow)))
+    return found

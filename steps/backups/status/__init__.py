@@ -1,0 +1,1 @@
+"""How recent a cluster's backups, verifications and binlog archive are."""

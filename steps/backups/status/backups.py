@@ -1,0 +1,185 @@
+"""Checks how recently a cluster was backed up and how recently a backup passed verification."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING
+
+from steps.backups.status.max_age import BACKUP_DUE_HOURS
+from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding
+from steps.cluster.policy.production import is_production
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, BINLOGS_LABEL
+from steps.core.errors import StepError
+
+if TYPE_CHECKING:
+    from steps.backups.catalog.listing import Catalog
+    from steps.clients.kube.client import Object
+
+BACKUP_DUE = timedelta(hours=BACKUP_DUE_HOURS)
+"""Default of `BackupStatus.limit`. If the newest backup is older than this, a nightly backup was missed."""
+
+BACKUP_OVERDUE = timedelta(hours=78)
+"""Backup age at which three nightly backups have been missed.
+
+If `BackupStatus.limit` differs from its default, this threshold is scaled by the same factor.
+"""
+
+VERIFICATION_DUE = timedelta(days=15)
+"""If the newest successful verification is older than this, two weekly verifications were missed."""
+
+
+@dataclass(frozen=True)
+class BackupStatus:
+    """The state of a cluster's backups. A usable backup is one that has not failed verification.
+
+    Attributes:
+        backups: Whether scheduled backups are enabled.
+        production: Whether the cluster is labelled as production.
+        age: Age of the cluster.
+        newest: Age of the newest usable backup, or None if there is none.
+        name: Name of the newest usable backup.
+        proven: Age of the newest verification with the verdict PASS, or None if there is none.
+        omitted: Broken views that were left out of the newest usable backup.
+        error: Reason why S3 could not be read, or empty.
+        limit: Age above which the newest backup is stale.
+        at: Time at which the ages were measured.
+    """
+
+    backups: bool
+    production: bool
+    age: timedelta
+    newest: timedelta | None = None
+    name: str = ""
+    proven: timedelta | None = None
+    error: str = ""
+    omitted: tuple[str, ...] = ()
+    limit: timedelta = BACKUP_DUE
+    at: datetime = field(default_factory=lambda: datetime.now(UTC), compare=False)
+
+
+def read_backups(clusters: Sequence[Object]) -> Catalog | str:
+    """Return the backup catalog, or the reason why it is unavailable.
+
+    S3 is read only if at least one cluster has scheduled backups or binlog archiving enabled.
+    """
+    labels = [item["metadata"].get("labels") or {} for item in clusters]
+    if not any("on" in (item.get(BACKUPS_LABEL), item.get(BINLOGS_LABEL)) for item in labels):
+        return "no cluster has scheduled backups or binlog archiving enabled"
+    return catalog_or_error()
+
+
+def catalog_or_error() -> Catalog | str:
+    """Return the catalog of the configured bucket, or an error message if it cannot be read."""
+    from steps.backups.catalog.listing import read_catalog
+    from steps.clients.s3.bucket import Bucket
+
+    if not os.environ.get("S3_BUCKET"):
+        return "no bucket is configured in the Secret tiphys-s3"
+    try:
+        bucket = Bucket.from_environment(connections=32)
+        try:
+            return read_catalog(bucket, leftovers=False)
+        finally:
+            bucket.close()
+    except StepError as error:
+        return str(error)
+
+
+def backup_status(cluster: Object, catalog: Catalog | str, limit: timedelta = BACKUP_DUE) -> BackupStatus:
+    """Return the backup status of an InnoDBCluster, given the result of :func:`read_backups`."""
+    meta = cluster["metadata"]
+    labels = meta.get("labels") or {}
+    now = datetime.now(UTC) if isinstance(catalog, str) else catalog.at
+    created = str(meta.get("creationTimestamp") or "")
+    age = now - datetime.fromisoformat(created) if created else timedelta(0)
+    backups, production = labels.get(BACKUPS_LABEL) == "on", is_production(labels)
+    if isinstance(catalog, str):
+        return BackupStatus(backups, production, age, error=catalog, limit=limit, at=now)
+    own_backups = catalog.latest(str(meta["name"]), str(meta["namespace"]), physical=True)
+    usable = next((backup for backup in own_backups if backup.verdict != "FAIL"), None)
+    pass_times = [backup.verification.at for backup in own_backups if backup.verification and backup.verdict == "PASS"]
+    return BackupStatus(
+        backups,
+        production,
+        age,
+        newest=now - usable.begin if usable else None,
+        name=usable.name if usable else "",
+        proven=now - max(pass_times) if pass_times else None,
+        omitted=usable.omitted if usable else (),
+        limit=limit,
+        at=now,
+    )
+
+
+def judge_backups(status: BackupStatus) -> list[Finding]:
+    """Check a cluster's backups. A non-production cluster without scheduled backups has no findings."""
+    if not status.backups:
+        if not status.production:
+            return []
+        return [
+            Finding(
+                "backups",
+                WARNING,
+                "this production cluster has no scheduled backups",
+                "lost data may be impossible to restore",
+                f'label the cluster {BACKUPS_LABEL}: "on" (deploy-cluster with backups=on)',
+            )
+        ]
+    if status.error:
+        impact, advice = "the age of the newest backup is unknown", "check the S3 server and the Secret tiphys-s3"
+        return [Finding("backups", WARNING, f"could not be checked: {status.error}", impact, advice)]
+    return [_judge_age(status), *_judge_omitted_views(status), *_judge_verification(status)]
+
+
+def _judge_omitted_views(status: BackupStatus) -> list[Finding]:
+    if not status.omitted:
+        return []
+    summary = f"{status.name} does not include {', '.join(status.omitted)}"
+    return [
+        Finding(
+            "broken-views",
+            WARNING,
+            summary,
+            "these views cannot be restored if the cluster is lost",
+            "repair or drop them, then back up again",
+        )
+    ]
+
+
+def _judge_age(status: BackupStatus) -> Finding:
+    age = status.age if status.newest is None else status.newest
+    summary = f"{status.name}, {_format_age(age)} old" if status.newest is not None else "no finished backup"
+    if age <= status.limit:
+        return Finding("backups", OK, summary if status.newest is not None else "none yet: the cluster is new")
+    return Finding(
+        "backups",
+        CRITICAL if age > status.limit * (BACKUP_OVERDUE / BACKUP_DUE) else WARNING,
+        f"no finished backup in the last {_format_age(status.limit)}: {summary}",
+        f"data written in the last {_format_age(age)} can be lost",
+        "run `tiphys submit backup`, and use `tiphys runs` to find out why the nightly backup failed",
+    )
+
+
+def _judge_verification(status: BackupStatus) -> list[Finding]:
+    if status.newest is None or (status.proven is None and status.age <= VERIFICATION_DUE):
+        return []
+    if status.proven is not None and status.proven <= VERIFICATION_DUE:
+        return [Finding("verification", OK, f"a backup passed verification {_format_age(status.proven)} ago")]
+    last_pass = "never" if status.proven is None else f"{_format_age(status.proven)} ago"
+    return [
+        Finding(
+            "verification",
+            WARNING,
+            f"last PASS: {last_pass}",
+            "there is no recent evidence that the backups can be restored",
+            "run `tiphys submit verify-backup`, and use `tiphys runs` to find out why the weekly verification failed",
+        )
+    ]
+
+
+def _format_age(time: timedelta) -> str:
+    hours = time.total_seconds() / 3600
+    return f"{hours:.0f} h" if hours < 72 else f"{hours / 24:.0f} days"

@@ -1,0 +1,109 @@
+"""The status of a cluster's binlog archive: its lag, and whether it can be fully replayed from a backup."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from steps.backups.binlogs.archive.documents import Fork, Gap
+from steps.backups.binlogs.archive.layout import Extent, archives_of
+from steps.backups.binlogs.archive.spans import belongs_to, gtids_of
+from steps.backups.catalog.listing import FAIL, Backup, parse_time
+from steps.clients.kube.client import Object
+from steps.clients.s3.bucket import Bucket
+
+GRACE = timedelta(minutes=2)
+"""Margin added to a binlog archive's maximum lag, so that the schedule has time to restart the archiver."""
+FORK_REPORTED = timedelta(hours=1)
+"""Minimum time for which the metrics report that a cluster has diverged from its binlog archive (a fork).
+
+A fork may mean data loss. Without this minimum, the backup that follows within minutes would clear the metric before
+anyone noticed it.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BinlogStatus:
+    """The state of a cluster's current binlog history.
+
+    A history is a sequence of archived transactions. A new one starts after each fork, which is a point at which the
+    cluster diverged from its archive.
+
+    Attributes:
+        lag: Age of the latest point in time that the archive covers.
+        silence: Time since an archiver last wrote to the archive.
+        max_lag: Maximum lag configured for the archiver.
+        problem: Error that the archiver reported, if any.
+        backup: Newest usable backup from which the archive can be replayed, or empty if there is none.
+        open_gaps: Gaps in the archive after that backup.
+        fork: The fork that started this binlog history, or that ended it if no new history has started yet.
+    """
+
+    history: str
+    lag: timedelta
+    silence: timedelta
+    max_lag: timedelta
+    problem: str = ""
+    backup: str = ""
+    open_gaps: tuple[Gap, ...] = ()
+    fork: Fork | None = None
+
+    @property
+    def stale(self) -> bool:
+        """Whether the binlog archive's lag exceeds `max_lag` plus a margin for restarting the archiver."""
+        return self.lag > self.max_lag + GRACE
+
+    @property
+    def needs_backup(self) -> bool:
+        """Whether a new backup is needed, because the archive cannot be fully replayed onto any existing backup."""
+        return not self.backup or bool(self.open_gaps)
+
+    def has_forked(self, now: datetime) -> bool:
+        """Return whether the cluster should be reported as having diverged from its binlog archive.
+
+        A divergence is reported until `FORK_REPORTED` has elapsed and a new usable backup exists.
+        """
+        return self.fork is not None and (not self.backup or now - self.fork.found < FORK_REPORTED)
+
+
+def read_binlog_status(
+    bucket: Bucket, cluster: Object, backups: Sequence[Backup], now: datetime
+) -> BinlogStatus | None:
+    """Return the state of a cluster's binlog archive, or None if it has no archive.
+
+    Archives of earlier clusters with the same name are ignored.
+    """
+    metadata = cluster["metadata"]
+    created = parse_time(metadata["creationTimestamp"])
+    archives = archives_of(bucket, metadata["namespace"], metadata["name"])
+    own = [archive for archive in archives if archive.history.is_of_cluster(created)]
+    extents = [archive.extent() for archive in [item for item in own if not item.history.ended_by] or own[:1]]
+    return binlog_status(max(extents, key=lambda item: item.complete_until), backups, now) if extents else None
+
+
+def binlog_status(extent: Extent, backups: Sequence[Backup], now: datetime) -> BinlogStatus:
+    """Return a binlog archive's status, including its lag and the newest backup onto which the archive can be replayed.
+
+    A backup qualifies even if it is newer than the last archived transaction. In that case the archiver has to catch
+    up, and taking another backup would not help.
+    """
+    history, status = extent.archive.history, extent.status
+    usable = [
+        candidate
+        for candidate in backups
+        if candidate.verdict != FAIL
+        and belongs_to(candidate, history)
+        and gtids_of(candidate).contains(extent.first.before)
+    ]
+    backup = max(usable, key=lambda candidate: candidate.begin, default=None) if not history.ended_by else None
+    return BinlogStatus(
+        history=history.id,
+        lag=max(timedelta(0), now - extent.complete_until),
+        silence=now - (status.written if status else extent.last.newest),
+        max_lag=timedelta(seconds=status.max_lag_seconds if status else 0),
+        problem=status.problem if status else "",
+        backup=backup.name if backup else "",
+        open_gaps=tuple(gap for gap in extent.last.gaps if not (backup and gtids_of(backup).contains(gap.gtids))),
+        fork=history.ended_by or history.begun_by,
+    )

@@ -1,0 +1,152 @@
+"""Replaces the views, routines, libraries and events of a schema that is restored as a whole.
+
+MySQL cannot swap these objects together with the tables. They are first created in the staging schema as a test, and
+then replaced right after the swap. Views are replaced atomically and unchanged routines are not touched, so clients can
+keep using them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import replace
+from itertools import groupby
+from typing import Any
+
+from steps.backups.dumps.ddl_reader import Statement, statements
+from steps.backups.dumps.metadata import RestorePlan, SchemaPlan, ViewPlan
+from steps.backups.loading.missing import MissingObjects
+from steps.backups.loading.objects import VIEW_SQL_MODE, create_views, dependents_first, run_statements
+from steps.backups.swap import displaced_tables
+from steps.backups.swap.catalog import read_catalog
+from steps.backups.swap.staging import TemporaryNames, create_schema_statement, qualified
+from steps.clients.mysql.connection import query, quoted
+from steps.core.errors import StepError
+
+_ORDER = (("library",), ("function", "procedure"))
+"""The order in which stored programs are created. Libraries are first, because routines depend on them."""
+
+_CREATE = re.compile(r"^((?:/\*!\d+ )?CREATE) ")
+_DROP = re.compile(r"(?:/\*!\d+ )?DROP ")
+_USING = re.compile(r"^\s*USING \(.*", re.MULTILINE)
+
+
+def rehearse_programs(
+    connection: Any, plan: RestorePlan, staged: RestorePlan, names: TemporaryNames, missing: MissingObjects
+) -> None:
+    """Create the libraries, routines and views in the staging schemas, and record those that the server refuses."""
+
+    def redirect(clause: re.Match[str]) -> str:
+        text = clause.group()
+        for schema in _whole(plan):
+            text = text.replace(f"{quoted(schema.name)}.", f"{quoted(names.schemas[schema.name])}.")
+        return text
+
+    for kinds in _ORDER:
+        for schema in _whole(plan):
+            query(connection, f"USE {quoted(names.schemas[schema.name])}")
+            todo = (
+                replace(statement, sql=_USING.sub(redirect, statement.sql, count=1))
+                for statement in statements(schema.ddl)
+                if statement.kind in kinds and not statement.sql.startswith(("ALTER DATABASE", "USE"))
+            )
+            run_statements(connection, f"routines of {schema.name}", todo, missing)
+    create_views(connection, staged, missing)
+
+
+def has_collation(connection: Any, schema: str, statement: str) -> bool:
+    """Return whether a schema already has the collation that a CREATE or ALTER DATABASE statement sets.
+
+    The result is also true if the statement sets no collation.
+    """
+    found = re.search(r"CHARACTER SET (\w+)(?: COLLATE (\w+))?", statement.rpartition("`")[2])
+    if not found:
+        return True
+    sql = (
+        "SELECT 1 FROM information_schema.schemata, information_schema.character_sets WHERE schema_name = %s"
+        " AND character_set_name = %s AND default_collation_name = COALESCE(%s, default_collate_name)"
+    )
+    return bool(query(connection, sql, [schema, *found.groups()]))
+
+
+def alter_schema(connection: Any, schema: str, statement: str) -> None:
+    """Apply the options of a CREATE or ALTER DATABASE statement to a schema."""
+    is_alter = statement.startswith("ALTER")
+    query(connection, statement if is_alter else displaced_tables.with_schema_name(statement, "ALTER DATABASE", schema))
+
+
+def replace_programs(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+    """Replace the options, libraries, routines and views of each fully restored schema, and drop its events."""
+    for schema in _whole(plan):
+        created = create_schema_statement(schema)
+        live_definition = str(query(connection, f"SHOW CREATE DATABASE {quoted(schema.name)}")[0][1])
+        # Run ALTER DATABASE only if the options differ, because it waits for every transaction in the schema.
+        if live_definition.rpartition("`")[2] != created.rpartition("`")[2]:
+            alter_schema(connection, schema.name, created)
+    live = [
+        move
+        for schema in _whole(plan)
+        for move in displaced_tables.stored_programs(connection, schema.name, plan.coverage)
+    ]
+    for move in live:
+        if move.kind == "event":
+            query(connection, move.away)
+    current = {key: _text(group) for move in live for key, group in _by_object(statements(move.back)).items()}
+    wanted = {schema.name: _by_object(statements(schema.ddl)) for schema in _whole(plan)}
+    for kinds in _ORDER:
+        for name, programs in wanted.items():
+            query(connection, f"USE {quoted(name)}")
+            for key, group in programs.items():
+                if key[0] in kinds and current.get(key) != _text(group):
+                    run_statements(connection, f"routines of {name}", group, missing)
+    _replace_views(connection, plan, missing)
+    for move in live:
+        if move.kind != "event" and (move.kind, qualified((move.schema, move.name))) not in wanted[move.schema]:
+            query(connection, move.away)
+
+
+def _replace_views(connection: Any, plan: RestorePlan, missing: MissingObjects) -> None:
+    def created(schema: str, view: ViewPlan) -> bool:
+        todo = (
+            replace(each, sql=_CREATE.sub(r"\1 OR REPLACE ", each.sql))
+            for each in statements(view.ddl)
+            if not _DROP.match(each.sql)
+        )
+        query(connection, f"USE {quoted(schema)}")
+        try:
+            run_statements(connection, f"view {view.name}", todo)
+        except StepError:
+            return False
+        return True
+
+    query(connection, f"SET SESSION sql_mode = '{VIEW_SQL_MODE}'")
+    views = dependents_first(plan.schemas)
+    refused = [(schema, view) for schema, view in reversed(views) if not created(schema, view)]
+    again = {view for schema, view in reversed(refused) if not created(schema, view)}
+    # Recreate the rejected views together with the views that they select from.
+    # MySQL rejects a new view if it selects from a view whose definer does not exist.
+    # `create_views` avoids the definer error by temporarily replacing each underlying view with a placeholder.
+    for schema, view in views:
+        if any(quoted(view.name.removeprefix(f"{schema}.")) in other.ddl for other in again):
+            again.add(view)
+    schemas = (replace(each, views=tuple(view for view in each.views if view in again)) for each in plan.schemas)
+    create_views(connection, replace(plan, schemas=tuple(schemas)), missing)
+    wanted = {(schema, view.name.removeprefix(f"{schema}.")) for schema, view in views}
+    if whole := [schema.name for schema in _whole(plan)]:
+        for name in sorted(read_catalog(connection, whole).views - wanted):
+            if not plan.coverage.leaves_out("table", *name):
+                query(connection, f"DROP VIEW {qualified(name)}")
+
+
+def _whole(plan: RestorePlan) -> list[SchemaPlan]:
+    return [schema for schema in plan.schemas if not schema.partial]
+
+
+def _by_object(todo: Iterable[Statement]) -> dict[tuple[str, str], list[Statement]]:
+    return {
+        key: list(group) for key, group in groupby(todo, lambda statement: (statement.kind, statement.name)) if key[0]
+    }
+
+
+def _text(group: list[Statement]) -> list[str]:
+    return [statement.sql for statement in group]

@@ -1,1 +1,0 @@
-"""The binlog archive: binary log parsing, storage in S3, and point-in-time recovery."""

@@ -1,1 +1,0 @@
-"""The check-cluster and check-all-clusters runbooks, with their reports and metrics."""

@@ -1,0 +1,369 @@
+"""A Kubernetes API client for one namespace that returns plain dicts and raises step errors."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlencode
+
+from steps.clients.kube.connection import Connection, NoAnswer, read_body
+from steps.clients.kube.errors import NotFound, Unreachable, error_for_status
+from steps.core.errors import BadParameters, Temporary
+
+Object = dict[str, Any]
+"""A Kubernetes object in its JSON form."""
+
+_V1, _APPS, _POLICY = "/api/v1", "/apis/apps/v1", "/apis/policy/v1"
+_ARGO, _MYSQL = "/apis/argoproj.io/v1alpha1", "/apis/mysql.oracle.com/v2"
+_ACCESS = "/apis/authorization.k8s.io/v1"
+
+RESOURCES = {
+    **dict.fromkeys(
+        [
+            *("nodes", "namespaces", "persistentvolumes"),
+            *("pods", "services", "secrets", "configmaps", "events", "persistentvolumeclaims", "serviceaccounts"),
+            *("resourcequotas", "limitranges"),
+        ],
+        _V1,
+    ),
+    **dict.fromkeys(["statefulsets", "deployments", "replicasets", "daemonsets"], _APPS),
+    "jobs": "/apis/batch/v1",
+    "poddisruptionbudgets": _POLICY,
+    "networkpolicies": "/apis/networking.k8s.io/v1",
+    **dict.fromkeys(["workflows", "workflowtemplates", "cronworkflows", "sensors"], _ARGO),
+    **dict.fromkeys(["innodbclusters", "mysqlbackups"], _MYSQL),
+    "selfsubjectaccessreviews": _ACCESS,
+}
+"""The API group of each resource that the steps use, keyed by the resource's plural name."""
+
+CLUSTER_WIDE = ("nodes", "namespaces", "persistentvolumes", "selfsubjectaccessreviews")
+PAGE = 250
+"""Page size for lists that may be long."""
+CLUSTER_LABEL = "mysql.oracle.com/cluster"
+NO_REPLICA = "mysql.oracle.com/instance-type!=read-replica"
+"""Label selector that matches group members but not read replicas.
+
+Operator 9.1.0-2.2.2 labels members as `group-member` (cluster_objects.py), but older operators do not set the label.
+The selector therefore uses `!=`, which also matches pods without the label.
+"""
+
+
+@dataclass(frozen=True)
+class ExecResult:
+    exit_code: int
+    stdout: str
+    stderr: str
+
+
+class Kube:
+    """A thread-safe client for the objects of one namespace and for cluster-scoped objects.
+
+    Create one with `connect`. The `resource` argument of each method is a plural name from `RESOURCES`, such as
+    ``pods``.
+
+    Failed requests raise ``NotFound``, ``Forbidden``, ``Conflict``, ``TooManyRequests``, ``Invalid`` or ``Unreachable``
+    from :mod:`steps.clients.kube.errors`. Each of these errors maps to a step exit code.
+    """
+
+    def __init__(self, connection: Connection, namespace: str) -> None:
+        self._connection = connection
+        self.namespace = namespace
+
+    def close(self) -> None:
+        """Close the connections. They are also closed when the process exits."""
+        self._connection.close()
+
+    def path(self, resource: str, name: str | None = None, subresource: str | None = None) -> str:
+        """Return the URL path of a resource, an object or a subresource."""
+        scope = "" if resource in CLUSTER_WIDE else f"/namespaces/{self.namespace}"
+        tail = "".join(f"/{part}" for part in (name, subresource) if part)
+        return f"{RESOURCES[resource]}{scope}/{resource}{tail}"
+
+    def get(self, resource: str, name: str) -> Object:
+        """Return an object by name. Raise `NotFound` if it does not exist."""
+        return self._call("GET", self.path(resource, name), f"get {resource}/{name} in namespace {self.namespace}")
+
+    def find(self, resource: str, name: str) -> Object | None:
+        """Return an object by name, or None if it does not exist."""
+        try:
+            return self.get(resource, name)
+        except NotFound:
+            return None
+
+    def all(self, resource: str, labels: str = "", fields: str = "") -> list[Object]:
+        """Return the objects that match a label selector and a field selector, sorted by name."""
+        query = {"labelSelector": labels, "fieldSelector": fields}
+        response = self._call(
+            "GET",
+            self.path(resource),
+            f"list {resource} in namespace {self.namespace}",
+            query={key: value for key, value in query.items() if value},
+        )
+        items: list[Object] = response.get("items") or []
+        return sorted(items, key=lambda item: str(item["metadata"]["name"]))
+
+    def within(self, namespace: str) -> Kube:
+        """Return a client for another namespace that shares this client's connections."""
+        return self if namespace == self.namespace else Kube(self._connection, namespace)
+
+    def everywhere(self, resource: str, fields: str = "", *, page: int = PAGE) -> list[Object]:
+        """Return the objects in all namespaces that match a field selector, using pagination.
+
+        Args:
+            fields: Field selector, such as ``spec.nodeName=node-1``.
+            page: Maximum number of objects per request.
+
+        Raises:
+            Unreachable: The request failed, or the continue token expired between two pages (410). The call can be
+                retried.
+        """
+        path = f"{RESOURCES[resource]}/{resource}"
+        query = {"limit": str(page), **({"fieldSelector": fields} if fields else {})}
+        items: list[Object] = []
+        while True:
+            response = self._call("GET", path, f"list {resource} in all namespaces", query=query)
+            items += response.get("items") or []
+            if not (token := (response.get("metadata") or {}).get("continue")):
+                return items
+            query["continue"] = str(token)
+
+    def may(self, verb: str, resource: str, *, group: str = "", subresource: str = "", namespace: str = "") -> bool:
+        """Return whether this client is authorized for an action in `namespace` (all namespaces if empty)."""
+        attributes = {
+            "verb": verb,
+            "resource": resource,
+            "group": group,
+            "subresource": subresource,
+            "namespace": namespace,
+        }
+        review = {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SelfSubjectAccessReview",
+            "metadata": {},
+            "spec": {"resourceAttributes": {key: value for key, value in attributes.items() if value}},
+        }
+        action = f"check the permission to {verb} {resource}"
+        response = self._call("POST", self.path("selfsubjectaccessreviews"), action, body=review)
+        return bool((response.get("status") or {}).get("allowed"))
+
+    def create(self, resource: str, obj: Object) -> Object:
+        """Create an object in this client's namespace and return it. Raise `Conflict` if the name is taken."""
+        name = obj["metadata"].get("name") or obj["metadata"].get("generateName")
+        action = f"create {resource}/{name} in namespace {self.namespace}"
+        return self._call("POST", self.path(resource), action, body=obj)
+
+    def patch(
+        self,
+        resource: str,
+        name: str,
+        patch: Mapping[str, Any],
+        *,
+        subresource: str | None = None,
+        resource_version: str | None = None,
+    ) -> Object:
+        """Apply a JSON merge patch and return the updated object. None removes a key, and a list replaces the old list.
+
+        Args:
+            subresource: Subresource to patch, such as ``status``.
+            resource_version: If set, raise `Conflict` unless the object still has this resourceVersion.
+        """
+        body = dict(patch)
+        if resource_version:
+            body["metadata"] = {**body.get("metadata", {}), "resourceVersion": resource_version}
+        return self._call(
+            "PATCH",
+            self.path(resource, name, subresource),
+            f"patch {resource}/{name} in namespace {self.namespace}",
+            body=body,
+            content_type="application/merge-patch+json",
+        )
+
+    def label(self, resource: str, name: str, labels: Mapping[str, str | None]) -> Object:
+        """Set labels and return the updated object. A value of None removes the label."""
+        return self.patch(resource, name, {"metadata": {"labels": dict(labels)}})
+
+    def annotate(self, resource: str, name: str, annotations: Mapping[str, str | None]) -> Object:
+        """Set annotations and return the updated object. A value of None removes the annotation."""
+        return self.patch(resource, name, {"metadata": {"annotations": dict(annotations)}})
+
+    def delete(self, resource: str, name: str, *, grace_seconds: int | None = None, uid: str | None = None) -> None:
+        """Delete an object without waiting for it to disappear.
+
+        Args:
+            grace_seconds: Grace period, as in ``kubectl delete --grace-period``. None uses the object's default.
+            uid: If set, raise `Conflict` instead of deleting an object that has the same name but a different UID.
+        """
+        options: Object = {"apiVersion": "v1", "kind": "DeleteOptions"}
+        if grace_seconds is not None:
+            options["gracePeriodSeconds"] = grace_seconds
+        if uid:
+            options["preconditions"] = {"uid": uid}
+        action = f"delete {resource}/{name} in namespace {self.namespace}"
+        self._call("DELETE", self.path(resource, name), action, body=options)
+
+    def evict(self, pod: str, *, uid: str | None = None) -> None:
+        """Request a pod's eviction. Raise `TooManyRequests` if a PodDisruptionBudget blocks it."""
+        eviction: Object = {
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"name": pod, "namespace": self.namespace},
+        }
+        if uid:
+            eviction["deleteOptions"] = {"preconditions": {"uid": uid}}
+        action = f"evict pod {pod} in namespace {self.namespace}"
+        self._call("POST", self.path("pods", pod, "eviction"), action, body=eviction)
+
+    def execute(
+        self, pod: str, container: str, command: Sequence[str], *, timeout: float = 60.0, stdin: str = ""
+    ) -> ExecResult:
+        """Run a command in a container and return its exit code and output.
+
+        Args:
+            command: Program and arguments. No shell is involved unless the command starts one.
+            timeout: Seconds after which the connection is closed. The command itself may keep running.
+            stdin: Standard input. The command must not wait for EOF, because some API servers cannot close the stream.
+
+        Raises:
+            Temporary: The command timed out, or its container stopped while it was running.
+        """
+        from kubernetes.client.exceptions import ApiException
+        from kubernetes.stream import ws_client
+
+        query = [("command", argument) for argument in command]
+        query += [("container", container), ("stdout", "true"), ("stderr", "true")]
+        query += [("stdin", "true")] if stdin else []
+        url = f"{self._connection.host}{self.path('pods', pod, 'exec')}?{urlencode(query)}"
+        action = f"exec {command[0]!r} in container {container} of pod {pod}"
+        try:
+            websocket: Any = ws_client  # The official Kubernetes client has no type hints for this module.
+            url = websocket.get_websocket_url(url)
+            stream = websocket.WSClient(self._connection.settings, url, self._connection.headers(), capture_all=False)
+        except ApiException as error:
+            raise error_for_status(error.status, error.body, action) from error
+        except Exception as error:  # websocket-client's errors have no common base class other than Exception.
+            status = getattr(error, "status_code", None)
+            body = getattr(error, "resp_body", None)
+            if status:
+                raise error_for_status(int(status), body, action) from error
+            raise Unreachable(f"Cannot {action}: the connection failed: {error}") from error
+        try:
+            if stdin:
+                stream.write_stdin(stdin)
+            stream.run_forever(timeout=timeout)
+            if stream.is_open():
+                raise Temporary(
+                    f"{action} timed out after {timeout:.0f} s. The command was not stopped and may still be running."
+                )
+            out, err = stream.read_stdout(timeout=0), stream.read_stderr(timeout=0)
+            try:
+                return ExecResult(int(stream.returncode), out or "", err or "")
+            except (TypeError, KeyError, IndexError, ValueError) as error:
+                raise Temporary(
+                    f"{action} ended without an exit code. The container stopped or does not have this command."
+                ) from error
+        finally:
+            stream.close()
+            stream.sock.shutdown()  # close() leaves the socket open if the peer closed it first.
+
+    def log(self, pod: str, container: str, *, lines: int, previous: bool = False, limit_bytes: int = 0) -> str:
+        """Return the last lines of a container's log. If `previous` is true, read the log from before its last restart.
+
+        Args:
+            limit_bytes: If set, the result is cut off after this many bytes.
+        """
+        query = {"container": container, "tailLines": str(lines), **({"previous": "true"} if previous else {})}
+        query |= {"limitBytes": str(limit_bytes)} if limit_bytes else {}
+        action = f"read the log of container {container} in pod {pod}"
+        return self._answer("GET", self.path("pods", pod, "log"), action, query=query).decode(errors="replace")
+
+    def cluster(self, name: str) -> Object:
+        """Return an InnoDBCluster by name.
+
+        Raises:
+            BadParameters: The cluster does not exist. The message lists the clusters that do.
+        """
+        if (cluster := self.find("innodbclusters", name)) is not None:
+            return cluster
+        names = [str(item["metadata"]["name"]) for item in self.all("innodbclusters")]
+        existing = f"Available clusters: {', '.join(names)}" if names else "Run deploy-cluster to create one"
+        raise BadParameters(f"Namespace {self.namespace} has no InnoDBCluster {name!r}. {existing}.")
+
+    def servers(self, cluster: str) -> list[Object]:
+        """Return the pods of a cluster's group members, sorted by name. Read replicas are excluded."""
+        return self.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqld,{NO_REPLICA}")
+
+    def routers(self, cluster: str) -> list[Object]:
+        """Return the pods of a cluster's Routers, sorted by name."""
+        return self.all("pods", f"{CLUSTER_LABEL}={cluster},component=mysqlrouter")
+
+    def secret(self, name: str) -> dict[str, str]:
+        """Return the decoded values of a Secret. Never log them."""
+        data = self.get("secrets", name).get("data") or {}
+        return {key: base64.b64decode(value).decode() for key, value in data.items()}
+
+    def service_address(self, name: str) -> str:
+        """Return the cluster IP of a Service."""
+        return str(self.get("services", name)["spec"]["clusterIP"])
+
+    def _call(
+        self,
+        method: str,
+        path: str,
+        action: str,
+        *,
+        query: Mapping[str, str] | None = None,
+        body: Object | None = None,
+        content_type: str = "application/json",
+    ) -> Object:
+        parsed: Object = json.loads(self._answer(method, path, action, query, body, content_type))
+        return parsed
+
+    def _answer(
+        self,
+        method: str,
+        path: str,
+        action: str,
+        query: Mapping[str, str] | None = None,
+        body: Object | None = None,
+        content_type: str = "application/json",
+    ) -> bytes:
+        try:
+            response = self._connection.request(method, path, query=query, body=body, content_type=content_type)
+            data = read_body(response)
+        except NoAnswer as error:
+            raise Unreachable(
+                f"Cannot {action}: the API server at {self._connection.host} is not responding: {error}. Check that "
+                "it is running and that KUBECONFIG points to the right cluster."
+            ) from error
+        if not 200 <= response.status <= 299:
+            raise error_for_status(response.status, data, action)
+        return data
+
+
+def connect(namespace: str) -> Kube:
+    """Return a client for `namespace`. It uses KUBECONFIG if that is set, and otherwise the pod's service account.
+
+    Raises:
+        BadParameters: Neither is available, or the kubeconfig is invalid.
+    """
+    from kubernetes import config
+    from kubernetes.client.configuration import Configuration
+
+    loader: Any = config  # The official Kubernetes client has no type hints for this module.
+    settings = Configuration()
+    path = os.environ.get("KUBECONFIG")
+    try:
+        if path:
+            loader.load_kube_config(config_file=path, client_configuration=settings)
+        else:
+            loader.load_incluster_config(client_configuration=settings)
+    except config.ConfigException as error:
+        cause = f"KUBECONFIG={path} is not usable" if path else "KUBECONFIG is not set and this is not running in a pod"
+        raise BadParameters(
+            f"Cannot connect to Kubernetes: {cause}: {error}. Set KUBECONFIG to a kubeconfig file."
+        ) from error
+    return Kube(Connection(settings), namespace)

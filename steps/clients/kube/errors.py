@@ -1,0 +1,82 @@
+"""Conversion of Kubernetes API error responses to step errors."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from steps.core.errors import BadParameters, StepError, Temporary
+
+
+class NotFound(BadParameters):
+    """The object does not exist."""
+
+
+class Invalid(BadParameters):
+    """The API server rejected the object because a field is missing or invalid."""
+
+
+class Forbidden(StepError):
+    """The step's service account is not authorized for the request. Retrying does not help."""
+
+
+class Conflict(Temporary):
+    """Another client changed or created the object concurrently. Read it again before retrying."""
+
+    status = 409
+    """The official client's ``retry_on_conflict`` checks this attribute to recognize a conflict."""
+
+
+class TooManyRequests(Temporary):
+    """The request was throttled, or a PodDisruptionBudget blocked an eviction."""
+
+
+class Unreachable(Temporary):
+    """The API server is unreachable or returned a server error."""
+
+
+def status_message(body: bytes | str | None) -> str:
+    """Return the message of a Kubernetes Status object, or the start of any other response body."""
+    text = body.decode(errors="replace") if isinstance(body, bytes) else body or ""
+    try:
+        status: Any = json.loads(text)
+    except ValueError:
+        return text.strip()[:300]
+    if not isinstance(status, dict):
+        return text[:300]
+    # Include `details.causes`, the only field that names the PodDisruptionBudget that blocked an eviction.
+    causes = [str(cause.get("message") or "") for cause in (status.get("details") or {}).get("causes") or []]
+    parts = [str(status.get("message", "")), *(cause for cause in causes if cause)]
+    messages = parts[:1] + [part for part in parts[1:] if part not in parts[0]]
+    return " ".join(messages)[:600]
+
+
+def error_for_status(status: int, body: bytes | str | None, action: str) -> StepError:
+    """Return the step error for an unsuccessful HTTP response.
+
+    Args:
+        body: Response body, usually a Status object.
+        action: Description of the request, such as "get pod demo-0 in namespace tiphys".
+    """
+    message = status_message(body) or "no reason given"
+    match status:
+        case 401:
+            return Forbidden(
+                f"Cannot {action}: Kubernetes did not accept the credentials (401): {message}. Check KUBECONFIG or "
+                "the pod's service account."
+            )
+        case 403:
+            return Forbidden(
+                f"Not allowed (403) to {action}: {message}. The run's service account lacks this permission. Apply "
+                "the Tiphys RBAC manifests again, or ask an administrator to grant it."
+            )
+        case 404:
+            return NotFound(f"Not found: cannot {action}: {message}")
+        case 409:
+            return Conflict(f"Conflict: cannot {action}: {message}")
+        case 429:
+            return TooManyRequests(f"Too many requests (429): cannot {action}: {message}")
+        case 400 | 422:
+            return Invalid(f"Invalid request ({status}): cannot {action}: {message}")
+        case _:
+            return Unreachable(f"Cannot {action}: the API server returned status {status}: {message}")

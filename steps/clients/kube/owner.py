@@ -1,0 +1,14 @@
+"""Owner references that let Kubernetes delete a run's objects together with its Workflow."""
+
+from __future__ import annotations
+
+from steps.clients.kube.client import Kube, Object
+
+
+def owner_of(kube: Kube, workflow: str) -> Object | None:
+    """Return an owner reference to a Workflow, or None if the Workflow does not exist."""
+    for item in kube.all("workflows", fields=f"metadata.name={workflow}"):
+        if item["metadata"]["name"] == workflow:
+            uid = item["metadata"]["uid"]
+            return {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "name": workflow, "uid": uid}
+    return None

@@ -1,0 +1,60 @@
+"""Retries for update conflicts and for temporary errors."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from steps.clients.kube.errors import Conflict
+from steps.core.errors import Temporary
+from steps.core.polling import poll
+
+TRIES = 20
+"""Maximum number of attempts for an update that conflicts."""
+PAUSE_SECONDS = 0.01
+
+T = TypeVar("T")
+
+
+def retry_or_raise_conflict(change: Callable[[], T]) -> T:
+    """Call `change`, retrying on conflicts. If every attempt conflicts, the last `Conflict` is raised.
+
+    Args:
+        change: Function that reads an object and writes it back with the resourceVersion that it read.
+    """
+    from kubernetes import utils
+
+    retry: Any = utils.retry_on_conflict  # The official client's helper has no type hints.
+    result: T = retry(change, utils.Backoff(steps=TRIES, duration=PAUSE_SECONDS, factor=1.0, jitter=1.0))
+    return result
+
+
+def retry_on_conflict(change: Callable[[], T], failure: str) -> T:
+    """Like `retry_or_raise_conflict`, but raise an error that explains the failure to the user.
+
+    Args:
+        failure: Start of the error message, such as "Node NAME could not be cordoned".
+
+    Raises:
+        Temporary: Every attempt conflicted with another writer.
+    """
+    try:
+        return retry_or_raise_conflict(change)
+    except Conflict as error:
+        raise Temporary(f"{failure}: another client modified it during each of {TRIES} attempts. Try again.") from error
+
+
+def retry_temporary(act: Callable[[], T], seconds: float, *, pause: float = 1.0) -> T:
+    """Call `act`, retrying while it raises :class:`Temporary`.
+
+    Args:
+        act: Function that is safe to repeat.
+        seconds: Time after which the last error is raised. Use 0 for a single attempt.
+        pause: Seconds between attempts.
+    """
+    for _ in poll(seconds, interval=pause):
+        try:
+            return act()
+        except Temporary as error:
+            last_error = error
+    raise last_error

@@ -1,0 +1,211 @@
+"""Connections to MySQL servers and Routers, with short timeouts, TLS and autocommit. Errors never contain passwords."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, is_required
+from steps.core.errors import Refused, StepError, Temporary
+
+NO_ROW_LIMIT = "sql_select_limit = 18446744073709551615"
+"""SET SESSION clause for reading all rows. A server-wide sql_select_limit would silently truncate results."""
+
+NO_CLIENT_LIMITS = (
+    f"{NO_ROW_LIMIT}, sql_big_selects = ON, sql_safe_updates = OFF, max_execution_time = 0, lock_wait_timeout = 3600,"
+    " wait_timeout = 86400, max_error_count = 1024"
+)
+"""SET SESSION clause for long operations. It overrides server-wide limits that could abort a query or hide warnings."""
+
+SERVER_PORT = 3306
+ROUTER_RW_PORT, ROUTER_RO_PORT = 6446, 6447
+"""The Router's classic-protocol ports: read-write (to the primary) and read-only (round-robin to the secondaries)."""
+
+WORKFLOW_ATTRIBUTE = "tiphys_workflow"
+"""Connection attribute with the name of a step's workflow. A backup releases its locks for such a connection."""
+
+_UNAVAILABLE = frozenset(
+    {2002, 2003, 2006, 2013, 2055, 1053, 1040, 1203, 3100, 3101, 1290, 1205, 1213, 1317, 3024, 3572}
+)
+"""Errors that are worth a retry.
+
+They cover a refused or lost connection, too many connections, a shutdown, a read-only or fenced member, a rollback by
+the group, a lock wait timeout, a deadlock and an interrupted query.
+"""
+
+_DISK_FULL = frozenset({1021, 1114, 3675})
+"""Error codes that indicate a full disk on the server."""
+
+_DENIED = frozenset({1044, 1045, 1142, 1227, 1698, 3118})
+
+
+def connect(
+    host: str,
+    port: int,
+    credentials: Credentials,
+    *,
+    database: str | None = None,
+    timeout: float = 5.0,
+    read_timeout: float | None = 30.0,
+    tls: bool = True,
+    local_infile: bool = False,
+) -> Any:
+    """Open a connection in autocommit mode with the pure-Python mysql.connector driver.
+
+    If the credentials have a `trust`, TLS is required and the certificate is verified. Otherwise TLS is used if the
+    server offers it, with any certificate. caching_sha2_password needs TLS or a socket for its first full
+    authentication.
+
+    Args:
+        database: Default schema.
+        timeout: Total seconds allowed for the TCP connection, the TLS handshake and the login.
+        read_timeout: Seconds to wait for each packet, or None to wait indefinitely.
+        tls: If False, TLS is never used, so credentials with a `trust` cannot connect.
+        local_infile: Allow ``LOAD DATA LOCAL``.
+
+    Raises:
+        mysql.connector.Error: The connection failed. Use `session` to get a `StepError` instead.
+        Refused: mysql-tls-verify is on, and the credentials have no `trust`.
+    """
+    from steps.clients.mysql.driver import Connection
+
+    if credentials.trust is None and is_required():
+        raise Refused(
+            f"{SETTING} is on, but the step has no CA with which to verify {host}:{port}. Derive its credentials "
+            "from those that root_credentials returns."
+        )
+    timeouts: dict[str, Any] = {}
+    if read_timeout is not None:
+        timeouts = {"read_timeout": max(1, round(read_timeout)), "write_timeout": max(1, round(read_timeout))}
+    workflow = os.environ.get("TIPHYS_WORKFLOW")
+    return Connection(
+        trust=credentials.trust,
+        is_router=port in (ROUTER_RW_PORT, ROUTER_RO_PORT),
+        host=host,
+        port=port,
+        user=credentials.user,
+        password=credentials.password,
+        database=database or "",
+        autocommit=True,
+        connection_timeout=max(1, round(timeout)),
+        ssl_disabled=not tls,
+        allow_local_infile=local_infile,
+        charset="utf8mb4",
+        conn_attrs={WORKFLOW_ATTRIBUTE: workflow} if workflow else {},
+        **timeouts,
+    )
+
+
+@contextmanager
+def session(host: str, port: int, credentials: Credentials, *, what: str = "", **options: Any) -> Iterator[Any]:
+    """Open a connection for the duration of a block, and convert driver errors to step errors.
+
+    Args:
+        what: Description of the server for error messages, such as "member demo-0" or "the Router".
+        options: Keyword arguments for `connect`.
+
+    Raises:
+        Temporary: The server is unreachable, overloaded or read-only, or the connection was lost.
+        StepError: Any other driver error occurred, such as a rejected password.
+    """
+    import mysql.connector
+
+    server = f"{what} ({host}:{port})" if what else f"{host}:{port}"
+    connection = None
+    try:
+        connection = connect(host, port, credentials, **options)
+        yield connection
+    except mysql.connector.Error as error:
+        raise translate_error(error, server, credentials.user) from error
+    finally:
+        if connection is not None:
+            close(connection)
+
+
+def require_verified_router(address: str, credentials: Credentials) -> None:
+    """Raise `Refused` if the Router's certificate cannot be verified.
+
+    Without this check, a drill's test clients would report a rejected certificate only as failed writes.
+    """
+    if credentials.trust is not None:
+        with suppress(Temporary), session(address, ROUTER_RW_PORT, credentials, what="the Router"):
+            pass
+
+
+def close(connection: Any) -> None:
+    """Close a connection, even if it is already broken."""
+    import mysql.connector
+
+    try:
+        connection.close()
+    except (mysql.connector.Error, OSError):
+        connection.disconnect()
+
+
+def refuses_statement(error: Any) -> bool:
+    """Return whether an error is specific to the failed statement, so that other statements may still succeed."""
+    errno = int(getattr(error, "errno", 0) or 0)
+    return errno > 0 and errno not in _UNAVAILABLE | _DISK_FULL | _DENIED | {NOT_VERIFIED}
+
+
+def translate_error(error: Any, server: str, user: str) -> StepError:
+    """Convert a driver error to a step error."""
+    errno = int(getattr(error, "errno", 0) or 0)
+    message = str(error)
+    if errno in _UNAVAILABLE or errno <= 0:
+        return Temporary(f"MySQL at {server} is currently unavailable: {message}")
+    if errno == NOT_VERIFIED:
+        return Refused(f"Did not log in to MySQL at {server}: {error.msg}")
+    if errno in _DISK_FULL:
+        return StepError(
+            f"The disk of MySQL at {server} is full: {message}. Free up space or enlarge the volume, then run the "
+            "step again. A restore resumes where it stopped."
+        )
+    if errno in _DENIED:
+        return StepError(
+            f"MySQL at {server} denied access to user {user!r}: {message}. Compare the cluster's Secret (rootUser, "
+            "rootPassword) with the accounts on the server."
+        )
+    return StepError(f"MySQL at {server} failed: {message}")
+
+
+def query(connection: Any, sql: str, parameters: Sequence[Any] = ()) -> list[tuple[Any, ...]]:
+    """Run one statement and return its rows, or an empty list if it has no result set.
+
+    Args:
+        sql: The statement, with ``%s`` for each parameter.
+        parameters: Values for the placeholders. If there are none, ``%`` in `sql` is a literal character.
+    """
+    cursor = connection.cursor()
+    try:
+        cursor.execute(sql, tuple(parameters)) if parameters else cursor.execute(sql)
+        return list(cursor.fetchall()) if cursor.with_rows else []
+    finally:
+        cursor.close()
+
+
+def quoted(name: str) -> str:
+    """Quote the name of a schema, table or column as an SQL identifier."""
+    return "`" + name.replace("`", "``") + "`"
+
+
+def unquoted(identifier: str) -> str:
+    """Return the name in a backtick-quoted SQL identifier."""
+    return identifier[1:-1].replace("``", "`")
+
+
+@dataclass(frozen=True)
+class Credentials:
+    """A MySQL user name and password. The password is omitted from the repr.
+
+    Attributes:
+        trust: Requirements for a server's certificate, which are checked before the login. None if `mysql-tls-verify`
+            is off. Derive credentials for other accounts with `dataclasses.replace`, which preserves this field.
+    """
+
+    user: str
+    password: str = field(repr=False)
+    trust: Trust | None = field(default=None, repr=False)

@@ -1,0 +1,222 @@
+"""A subclass of the pure-Python driver's connection that shares one TLS context across the process.
+
+mysql.connector creates a context for every connection and loads the system certificates into it twice. That blocks all
+other threads for 70 ms, although the system certificates are never used. The delay would distort a drill's measurements
+when all its clients reconnect after a failover.
+"""
+
+from __future__ import annotations
+
+import functools
+import socket
+import ssl
+from collections import deque
+from collections.abc import Callable, Generator, Iterator
+from typing import Any, Protocol
+
+from mysql.connector import DatabaseError, InterfaceError, OperationalError, cursor
+from mysql.connector import Error as MySQLError
+from mysql.connector.connection import MySQLConnection
+from mysql.connector.constants import ClientFlag
+from mysql.connector.errors import get_exception
+from mysql.connector.network import MySQLTCPSocket
+from mysql.connector.types import MySQLScriptPartition
+
+from steps.clients.mysql.tls import NOT_VERIFIED, SETTING, Trust, host_names, verifying_context
+from steps.core.log import log
+
+
+def _unsplit_statement(sql_code: bytes, map_results: bool = False) -> Generator[MySQLScriptPartition, None, None]:
+    """Yield the statement without splitting it.
+
+    This replaces the driver's splitter (``_scripting.py``, 26.10), which splits a routine at a parameter named
+    DELIMITER because it mistakes the name for the `mysql` client command.
+    """
+    yield MySQLScriptPartition(single_stmts=deque(), mappable_stmt=sql_code)
+
+
+cursor.split_multi_statement = _unsplit_statement  # type: ignore[attr-defined]
+
+
+@functools.cache
+def tls_context() -> ssl.SSLContext:
+    """Return the shared TLS context, which encrypts but does not verify the server's certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+class _Socket(MySQLTCPSocket):
+    def build_ssl_context(self, *_: Any, **__: Any) -> ssl.SSLContext:
+        """Return the process-wide TLS context instead of creating one for each connection."""
+        return tls_context()
+
+
+class _VerifyingSocket(MySQLTCPSocket):
+    """A socket that verifies the certificate during the TLS handshake, which precedes the login."""
+
+    def __init__(self, trust: Trust, is_router: bool, **address: Any) -> None:
+        super().__init__(**address)
+        self._trust, self._is_router = trust, is_router
+
+    def build_ssl_context(self, *_: Any, **__: Any) -> ssl.SSLContext:
+        return verifying_context(self._trust.authority)
+
+    def switch_to_ssl(self, ssl_context: Any, host: str) -> None:
+        trust = self._trust
+        try:
+            super().switch_to_ssl(ssl_context, host)
+        except InterfaceError as error:
+            # The driver reports a rejected certificate as a lost connection. Raise a non-retryable error instead.
+            if not isinstance(cause := error.__cause__, ssl.SSLCertVerificationError):
+                raise
+            raise self.rejection(
+                f"has a certificate that cannot be verified with the CA in Secret {trust.secret} "
+                f"({cause.verify_message})"
+            ) from error
+        assert isinstance(self.sock, ssl.SSLSocket)
+        certificate = self.sock.getpeercert() or {}
+        # Skip the host name check for Routers, because the operator allows any name in their certificates.
+        if not self._is_router and not trust.names_a_server(certificate):
+            raise self.rejection(
+                f"has a certificate for {', '.join(host_names(certificate)) or 'no host name'}, not for "
+                f"*.{trust.service.replace('{domain}', 'DOMAIN')}"
+            )
+
+    def rejection(self, problem: str) -> InterfaceError:
+        """Log and return the error for a server or Router whose identity cannot be verified."""
+        peer, field = ("Router", "router.tlsSecretName") if self._is_router else ("server", "tlsSecretName")
+        message = (
+            f"{SETTING} is on, and the {peer} at {self.address} {problem}. Check the certificate in the Secret that "
+            f"spec.{field} of {self._trust.cluster} names."
+        )
+        _log_once(message)
+        return InterfaceError(message, errno=NOT_VERIFIED)
+
+
+@functools.cache
+def _log_once(message: str) -> None:
+    """Log a rejected certificate, once per message.
+
+    Without this log line the cause would be hidden, because polling loops and test clients treat the rejection as an
+    ordinary connection failure and retry.
+    """
+    log("certificate-rejected", message=message)
+
+
+class Readable(Protocol):
+    """A source of data for ``LOAD DATA LOCAL``."""
+
+    def read(self, size: int = -1, /) -> bytes:
+        """Return up to `size` bytes, or empty bytes at the end of the data."""
+        ...
+
+
+class Connection(MySQLConnection):
+    """A mysql.connector connection over TCP.
+
+    Args:
+        trust: Requirements for the server's certificate. None accepts any certificate and unencrypted connections.
+        is_router: Whether the peer is a Router. The host name in a Router's certificate is not checked.
+
+    Attributes:
+        local_data: Data that the next ``LOAD DATA LOCAL`` sends, regardless of the file name in the statement. A
+            server can request a file in response to any statement, so local files are never sent.
+    """
+
+    local_data: Readable | None = None
+
+    def __init__(self, *, trust: Trust | None = None, is_router: bool = False, **options: Any) -> None:
+        self._trust, self._is_router = trust, is_router
+        super().__init__(**options)
+
+    def _do_handshake(self) -> None:
+        """Read the server's greeting, and refuse to continue without TLS if the certificate must be verified.
+
+        The driver itself would fall back to plain text.
+        """
+        super()._do_handshake()
+        if isinstance(self._socket, _VerifyingSocket) and (
+            self._ssl_disabled or not self._client_flags & ClientFlag.SSL
+        ):
+            raise self._socket.rejection("would be reached without TLS")
+
+    def cursor(self, *arguments: Any, **options: Any) -> Any:
+        """Return a cursor. Unlike the driver, do not ping the server first if the cursor is of the default type.
+
+        The ping would double the round trips of every statement. A lost connection makes the statement itself fail.
+        """
+        if arguments or options:
+            return super().cursor(*arguments, **options)
+        self.handle_unread_result()
+        return cursor.MySQLCursor(self)
+
+    def _handle_load_data_infile(
+        self, filename: str, read_timeout: int | None = None, write_timeout: int | None = None
+    ) -> Any:
+        """Send `local_data`. If reading it fails, close the connection so that no partial data can be committed."""
+        data, self.local_data = self.local_data, None
+        if data is None or not self._allow_local_infile:
+            self._shut_down_socket()
+            raise DatabaseError(f"The server requested the file {filename!r}, which the client did not offer")
+        try:
+            return self._handle_ok(self._send_data(data, True, read_timeout, write_timeout))
+        except MySQLError:
+            raise
+        except BaseException:
+            self._shut_down_socket()
+            raise
+
+    def raw_rows(self, sql: str, next_buffer: Callable[[], memoryview]) -> Iterator[int]:
+        """Run a statement and read its result without parsing it, yielding the number of bytes in each socket read.
+
+        Each read goes into the buffer that `next_buffer()` returns. The iterator does not stop at the end of the
+        result. The caller must detect the last packet and pass it to `raw_rows_end`. Until then, the connection cannot
+        run other statements.
+        """
+        self.cmd_query(sql)
+        if not self.unread_result or self._socket is None or self._socket.sock is None:
+            raise DatabaseError("The statement returned no result set")
+        sock, address = self._socket.sock, self._socket.address
+        sock.settimeout(float(self._read_timeout) if self._read_timeout else None)
+        while True:
+            try:
+                count = sock.recv_into(next_buffer())
+            except OSError as error:
+                raise OperationalError(errno=2013, values=(address, str(error))) from error
+            if not count:
+                raise OperationalError(errno=2013, values=(address, "the server closed the connection"))
+            yield count
+
+    def raw_rows_end(self, packet: bytes) -> None:
+        """Process the final packet of a result set, and free the connection for other statements.
+
+        Raises:
+            mysql.connector.Error: The server reported an error while it was sending rows.
+        """
+        self.unread_result = False
+        if packet[:1] == b"\xff":
+            raise get_exception(b"\0\0\0\0" + packet)
+
+    @property
+    def local_address(self) -> str:
+        """The local IP address of the connection. If the client runs in a pod, the server can reach it there."""
+        assert self._socket is not None and self._socket.sock is not None
+        return str(self._socket.sock.getsockname()[0])
+
+    def send_command(self, command: int, argument: bytes) -> socket.socket:
+        """Send a protocol command that the driver has no method for. Return the socket to read the response from."""
+        self._send_cmd(command, argument, expect_response=False)
+        assert self._socket is not None and self._socket.sock is not None
+        return self._socket.sock
+
+    def _shut_down_socket(self) -> None:
+        if self._socket is not None:
+            self._socket.shutdown()
+
+    def _get_connection(self) -> MySQLTCPSocket:
+        address: dict[str, Any] = {"host": self.server_host, "port": self.server_port, "force_ipv6": self._force_ipv6}
+        connection = _VerifyingSocket(self._trust, self._is_router, **address) if self._trust else _Socket(**address)
+        connection.set_connection_timeout(self._connection_timeout)
+        return connection

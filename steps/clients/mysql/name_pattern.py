@@ -1,0 +1,88 @@
+"""The ``schema`` and ``schema.table`` patterns of a backup's `include` and `exclude` parameters."""
+
+from __future__ import annotations
+
+import glob
+import re
+from collections.abc import Iterable
+from difflib import get_close_matches
+from fnmatch import fnmatchcase
+
+from steps.core.parameters import Text
+
+_LIST = re.compile(r"(?:`[^`]*`|[^,`])+")
+_QUOTED = re.compile(r"(?P<schema>`[^`]+`|[^.`]+)(?:\.(?P<table>.+))?", re.DOTALL)
+
+PATTERNS = Text("patterns of schemas and tables, separated by commas", "A-Za-z0-9_.,*?$`-", 1000, form="patterns")
+
+
+def split_patterns(text: str | None) -> tuple[str, ...]:
+    """Split a comma-separated list of patterns, ignoring commas inside backticks."""
+    return tuple(_LIST.findall(text or ""))
+
+
+class NamePattern:
+    """A pattern in which ``*`` and ``?`` are wildcards and names in backticks are literal.
+
+    An unquoted dot can be part of a schema name or separate the schema from the table, so both are tried.
+    """
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+        self.readings: list[tuple[str, str | None]] = [(text, None)]
+        self.readings += [(text[: dot.start()], text[dot.end() :]) for dot in re.finditer(r"\.", text)]
+        if "`" in text and (match := _QUOTED.fullmatch(text)):
+            table = match["table"]
+            self.readings = [(_literal(match["schema"]), None if table is None else _literal(table))]
+
+    @property
+    def is_name(self) -> bool:
+        """Whether the pattern has no wildcards."""
+        return not set("*?[") & set(re.sub(r"`[^`]*`", "", self.text))
+
+    def has_schema(self, schema: str) -> bool:
+        """Return whether the pattern matches a whole schema."""
+        return any(table is None and fnmatchcase(schema, pattern) for pattern, table in self.readings)
+
+    def may_have_table_of(self, schema: str) -> bool:
+        """Return whether the pattern matches a whole schema or could match a table in it."""
+        return any(fnmatchcase(schema, pattern) for pattern, _ in self.readings)
+
+    def has_table(self, schema: str, table: str) -> bool:
+        """Return whether the pattern matches a table or view, either directly or through its schema."""
+        # Let `*` match the dot between schema and table too, so that `*_log` matches every table that ends in `_log`.
+        return (
+            self.has_schema(schema)
+            or fnmatchcase(f"{schema}.{table}", self.text)
+            or any(
+                table_pattern is not None and fnmatchcase(schema, pattern) and fnmatchcase(table, table_pattern)
+                for pattern, table_pattern in self.readings
+            )
+        )
+
+
+def split_name(name: str) -> tuple[str, str]:
+    """Split a name into an unquoted schema and table. The table is empty if the name refers to a schema."""
+    match = _QUOTED.fullmatch(name)
+    return (_unquoted(match["schema"]), _unquoted(match["table"] or "")) if match else (name, "")
+
+
+def _literal(part: str) -> str:
+    return glob.escape(_unquoted(part)) if part != _unquoted(part) else part
+
+
+def _unquoted(part: str) -> str:
+    return part[1:-1] if len(part) > 2 and part[0] == part[-1] == "`" else part
+
+
+def quote_if_needed(*names: str) -> str:
+    """Return a pattern that matches exactly this schema, or this schema and table."""
+    return ".".join(f"`{name}`" if set(".*?[,") & set(name) else name for name in names)
+
+
+def suggestion(wanted: Iterable[str], known: Iterable[str]) -> str:
+    """Return a "Did you mean" hint with the closest known names, or an empty string if none is close."""
+    by_text = {name.replace("`", "").lower(): name for name in known}
+    close = [get_close_matches(text.replace("`", "").lower(), by_text, 1) for text in wanted]
+    names = dict.fromkeys(by_text[matches[0]] for matches in close if matches)
+    return f" Did you mean {', '.join(names)}?" if names else ""

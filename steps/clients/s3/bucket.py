@@ -1,0 +1,208 @@
+"""Reading, listing and writing S3 objects. Streaming uploads are in `steps.clients.s3.upload`.
+
+Requests are retried after temporary errors (see `steps.clients.s3.retry`). Writes include a CRC-32 checksum, so that
+the server rejects content that was corrupted in transit.
+"""
+
+from __future__ import annotations
+
+import base64
+import os
+import zlib
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from steps.clients.s3.conditional import create_by_claims, enforces_conditions, http_status
+from steps.clients.s3.download import ObjectStream
+from steps.clients.s3.layers import Layered
+from steps.clients.s3.parallel import THREADS
+from steps.clients.s3.retry import ObjectNotFound, translate_errors, with_retries
+from steps.clients.s3.settings import Settings
+from steps.clients.s3.upload import RequestBody, Sealer, Upload, check_crc32
+from steps.core.errors import StepError
+from steps.core.log import log
+
+__all__ = ["ObjectExists", "Bucket", "ObjectNotFound", "Sealer", "Upload", "translate_errors"]
+
+PART_BYTES = 8 * 1024 * 1024
+
+
+class ObjectExists(StepError):
+    """The key already exists, and its object must not be overwritten."""
+
+
+class Bucket(Layered):
+    """A thread-safe client for one S3 bucket.
+
+    Requests are retried with backoff. Methods raise `Temporary` if the server is still unavailable after the last
+    attempt, and `StepError` for permanent errors such as a missing bucket or invalid credentials.
+
+    Args:
+        client: A boto3 S3 client.
+        name: Bucket name.
+        write: Extra arguments for every write request, such as ServerSideEncryption.
+        checksum: Whether to send a CRC-32 checksum with every write.
+        prefix: Key prefix with a trailing slash, or an empty string. See `steps.clients.s3.layers`.
+
+    Attributes:
+        part_bytes: Part size for multipart uploads.
+    """
+
+    def __init__(
+        self, client: Any, name: str, *, write: Mapping[str, str] | None = None, checksum: bool = True, prefix: str = ""
+    ) -> None:
+        self.client = client
+        self.write, self.checksum = dict(write or {}), checksum
+        self.part_bytes = PART_BYTES
+        self._supports: dict[str, bool] = {}  # A dict, so that the copies made by `own` share it.
+        super().__init__(name, prefix, self.root(name) if prefix else None)
+
+    @classmethod
+    def from_environment(cls, *, connections: int = 32) -> Bucket:
+        """Return the bucket that is configured by the environment variables in `steps.clients.s3.settings.VARIABLES`.
+
+        Args:
+            connections: Number of connections that the caller's threads need. The pool is made larger than this, so
+                that one `map_ahead` call can run at the same time.
+
+        Raises:
+            BadParameters: A setting is missing or invalid.
+        """
+        settings = Settings.read(os.environ)
+        client = settings.client(connections + THREADS)
+        return cls(client, settings.bucket, write=settings.write, checksum=settings.checksum, prefix=settings.prefix)
+
+    def root(self, name: str) -> Bucket:
+        """Return a `Bucket` for the bucket `name` that has no key prefix and shares this bucket's client."""
+        return Bucket(self.client, name, write=self.write, checksum=self.checksum)
+
+    def close(self) -> None:
+        """Close the client's connections."""
+        self.client.close()
+
+    def put(self, key: str, content: bytes) -> None:
+        """Write an object in a single request, replacing any existing object with this key."""
+        self.put_with(key, content)
+
+    def put_with(self, key: str, content: bytes, **arguments: str) -> Any:
+        """Like `put`, but with extra arguments for PutObject. Return the response."""
+        return with_retries(f"write {self.full_key(key)}", self.name, lambda: self._put(key, content, **arguments))
+
+    def put_new(self, key: str, content: bytes, *, placeholder: bool = False) -> None:
+        """Write an object only if the key does not exist yet.
+
+        The first call tests whether the server supports conditional writes. See `steps.clients.s3.conditional`.
+
+        Args:
+            placeholder: Whether the caller will overwrite the object later.
+
+        Raises:
+            ObjectExists: An object with this key and different content already exists.
+        """
+        if "conditions" not in self._supports:
+            self._supports["conditions"] = enforces_conditions(self, key)
+            if not self._supports["conditions"]:
+                log("condition-unsupported", key=key, reason="the S3 server does not support If-None-Match")
+        if self._supports["conditions"]:
+            created = self._put_if_absent(key, content)
+        else:
+            created = create_by_claims(self.own, key, content, placeholder=placeholder)
+        if not created:
+            raise ObjectExists(
+                f"S3 bucket {self.name} already contains {key} with different content. Another process is writing to "
+                "this location. Wait for it to finish, then run this again."
+            )
+
+    def _put_if_absent(self, key: str, content: bytes) -> bool:
+        try:
+            self.put_with(key, content, IfNoneMatch="*")
+        except StepError as error:
+            if http_status(error) != 412:
+                raise
+            # An earlier attempt may have written this object before its response was lost, so compare the content.
+            return self.get(key) == content
+        return True
+
+    def _put(self, key: str, content: bytes, **condition: str) -> Any:
+        checksum = self.crc32_argument(content)
+        response = self.client.put_object(
+            Bucket=self.name, Key=self.full_key(key), Body=RequestBody(content), **self.write, **checksum, **condition
+        )
+        check_crc32(key, checksum, response)
+        return response
+
+    def crc32_argument(self, content: bytes) -> dict[str, str]:
+        """Return the CRC-32 argument for a write request, or an empty dict if checksums are disabled."""
+        if not self.checksum:
+            return {}
+        return {"ChecksumCRC32": base64.b64encode(zlib.crc32(content).to_bytes(4, "big")).decode()}
+
+    def get(self, key: str) -> bytes:
+        """Return an object's content.
+
+        Raises:
+            ObjectNotFound: The key does not exist.
+        """
+        return self.read(key, self._get)
+
+    def head(self, key: str, size: int) -> bytes:
+        """Return the first `size` bytes of an object. Raise ObjectNotFound if the key does not exist."""
+        return self.read(key, lambda full_key: self._get(full_key, Range=f"bytes=0-{size - 1}"))
+
+    def _get(self, full_key: str, **arguments: str) -> bytes:
+        def attempt() -> bytes:
+            content: bytes = self.client.get_object(Bucket=self.name, Key=full_key, **arguments)["Body"].read()
+            return content
+
+        return with_retries(f"read {full_key}", self.name, attempt)
+
+    def stream(self, key: str, size: int = 1024 * 1024) -> Iterator[bytes]:
+        """Yield an object's content in blocks of at most `size` bytes, resuming if the connection breaks.
+
+        Raises:
+            ObjectNotFound: The key does not exist.
+        """
+        stream = ObjectStream(self, key)
+        try:
+            while part := stream.read(size):
+                yield part
+        finally:
+            stream.close()
+
+    def keys(self, prefix: str, *, after: str = "") -> dict[str, int]:
+        """Return the size in bytes of each object under `prefix`, by key, starting after the key `after`."""
+
+        def in_layer(layer: Bucket) -> dict[str, int]:
+            pages = layer._pages(prefix, **({"StartAfter": layer.full_key(after)} if after else {}))
+            items = (item for page in pages for item in page.get("Contents", []))
+            return {layer.relative_key(item["Key"], prefix): int(item["Size"]) for item in items}
+
+        return {key: size for sizes in self.each_layer(prefix, in_layer) for key, size in sizes.items()}
+
+    def folders(self, prefix: str) -> list[str]:
+        """Return the names of the folders directly under `prefix`, which must end with a slash."""
+
+        def in_layer(layer: Bucket) -> list[str]:
+            items = (item for page in layer._pages(prefix, Delimiter="/") for item in page.get("CommonPrefixes", []))
+            return [str(item["Prefix"]).removeprefix(layer.full_key(prefix)).rstrip("/") for item in items]
+
+        return list(dict.fromkeys(name for names in self.each_layer(prefix, in_layer) for name in names))
+
+    def _pages(self, prefix: str, **arguments: str) -> Iterator[Any]:
+        """Yield the pages of a listing. Each page is retried separately."""
+        prefix = self.full_key(prefix)
+
+        def attempt() -> Any:
+            return self.client.list_objects_v2(Bucket=self.name, Prefix=prefix, **arguments)
+
+        while True:
+            page = with_retries(f"list {prefix}", self.name, attempt)
+            yield page
+            if not page.get("IsTruncated"):
+                return
+            arguments["ContinuationToken"] = page["NextContinuationToken"]
+
+    def delete(self, key: str) -> None:
+        """Delete an object. A missing object is not an error."""
+        key = self.full_key(key)
+        with_retries(f"delete {key}", self.name, lambda: self.client.delete_object(Bucket=self.name, Key=key))

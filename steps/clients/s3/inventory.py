@@ -1,0 +1,160 @@
+"""Listing and deleting objects and incomplete multipart uploads. Timestamps use the S3 server's clock.
+
+If a key prefix is configured, object listings also include objects that were stored without the prefix. Deletions and
+operations on multipart uploads apply only to keys under the prefix.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import datetime
+from email.utils import parsedate_to_datetime
+from itertools import islice
+from typing import Any
+
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.parallel import map_ahead
+from steps.clients.s3.retry import with_retries
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+
+CONCURRENCY = 16
+"""Maximum number of concurrent single-object deletions."""
+MAX_KEYS = 1000
+"""S3 lists or deletes at most this many keys in one request."""
+
+
+@dataclass(frozen=True)
+class StoredObject:
+    """An object's key, size in bytes and modification time."""
+
+    key: str
+    size: int
+    modified: datetime
+
+
+@dataclass(frozen=True)
+class OpenUpload:
+    """A multipart upload that is neither completed nor aborted. Its parts use storage but are not listed as objects."""
+
+    key: str
+    id: str
+    begun: datetime
+
+
+def list_objects(bucket: Bucket, prefix: str) -> list[StoredObject]:
+    """Return the objects under `prefix`, sorted by key."""
+
+    def in_layer(layer: Bucket) -> list[StoredObject]:
+        def attempt() -> list[StoredObject]:
+            paginator = layer.client.get_paginator("list_objects_v2")
+            pages = paginator.paginate(Bucket=layer.name, Prefix=layer.full_key(prefix))
+            return [stored for page in pages for stored in _objects_in(page, layer, prefix)]
+
+        return with_retries(f"list {layer.full_key(prefix)}", layer.name, attempt)
+
+    return _merged(bucket.each_layer(prefix, in_layer))
+
+
+def list_page(bucket: Bucket, prefix: str, after: str, limit: int = MAX_KEYS) -> list[StoredObject]:
+    """Return up to `limit` objects under `prefix` that follow the key `after`. An empty list marks the end."""
+    limit = min(limit, MAX_KEYS)
+    return _merged(bucket.each_layer(prefix, lambda layer: _page(layer, prefix, after, limit)))[:limit]
+
+
+def _page(layer: Bucket, prefix: str, after: str, limit: int) -> list[StoredObject]:
+    full_prefix = layer.full_key(prefix)
+    arguments = {"Bucket": layer.name, "Prefix": full_prefix, "StartAfter": layer.full_key(after), "MaxKeys": limit}
+    while True:
+        page = with_retries(f"list {full_prefix}", layer.name, lambda: layer.client.list_objects_v2(**arguments))
+        if page.get("Contents") or not page.get("IsTruncated"):
+            return _objects_in(page, layer, prefix)
+        # Continue with the next page, because S3 can return an empty page before the end of a listing.
+        arguments["ContinuationToken"] = page["NextContinuationToken"]
+
+
+def _objects_in(page: Any, layer: Bucket, prefix: str) -> list[StoredObject]:
+    return [
+        StoredObject(layer.relative_key(item["Key"], prefix), int(item["Size"]), item["LastModified"])
+        for item in page.get("Contents", [])
+    ]
+
+
+def _merged(listings: list[list[StoredObject]]) -> list[StoredObject]:
+    if len(listings) == 1:
+        return listings[0]
+    by_key = {stored.key: stored for listing in listings for stored in listing}
+    return [by_key[key] for key in sorted(by_key)]
+
+
+def server_time(bucket: Bucket) -> datetime:
+    """Return the current time on the S3 server's clock, for comparison with object timestamps."""
+    arguments = {"Bucket": bucket.name, "Prefix": bucket.prefix, "MaxKeys": 1}
+    response = with_retries("list", bucket.name, lambda: bucket.client.list_objects_v2(**arguments))
+    return parsedate_to_datetime(response["ResponseMetadata"]["HTTPHeaders"]["date"])
+
+
+def list_uploads(bucket: Bucket, prefix: str) -> list[OpenUpload]:
+    """Return the incomplete multipart uploads under `prefix`, whether they are abandoned or still in progress."""
+
+    def attempt() -> list[OpenUpload]:
+        paginator = bucket.client.get_paginator("list_multipart_uploads")
+        return [
+            OpenUpload(bucket.relative_key(item["Key"], prefix), str(item["UploadId"]), item["Initiated"])
+            for page in paginator.paginate(Bucket=bucket.name, Prefix=bucket.full_key(prefix))
+            for item in page.get("Uploads", [])
+        ]
+
+    return with_retries(f"list uploads of {prefix}", bucket.name, attempt)
+
+
+def abort_upload(bucket: Bucket, upload: OpenUpload) -> None:
+    """Abort a multipart upload and discard its parts. An upload that no longer exists is not an error."""
+    from botocore.exceptions import ClientError
+
+    def attempt() -> None:
+        try:
+            bucket.client.abort_multipart_upload(
+                Bucket=bucket.name, Key=bucket.full_key(upload.key), UploadId=upload.id
+            )
+        except ClientError as error:
+            if error.response.get("Error", {}).get("Code") not in ("NoSuchUpload", "404"):
+                raise
+
+    with_retries(f"abort the upload of {upload.key}", bucket.name, attempt)
+
+
+def delete_objects(bucket: Bucket, keys: Iterable[str]) -> None:
+    """Delete objects in batches, ignoring those that do not exist. `keys` is consumed lazily.
+
+    If the server does not confirm the deletion of a key, that key is retried in a separate request, so that any error
+    is reported.
+    """
+    remaining, refused = iter(keys), False
+
+    def delete_batch(batch: list[str]) -> list[str]:
+        nonlocal refused
+        if refused or len(batch) <= CONCURRENCY:  # Small batches are deleted with concurrent single-object requests.
+            return batch
+        request = {"Bucket": bucket.name, "Delete": {"Objects": [{"Key": bucket.full_key(key)} for key in batch]}}
+        try:
+            response = with_retries(
+                f"delete from {batch[0]}", bucket.name, lambda: bucket.client.delete_objects(**request)
+            )
+        except Temporary:
+            raise
+        except StepError as error:
+            # Delete the objects one by one. Some servers lack DeleteObjects, or need a checksum that boto3 omits.
+            refused = True
+            log("batch-deletion-refused", reason=str(error))
+            return batch
+        deleted = {item["Key"] for item in response.get("Deleted", [])}
+        return [key for key in batch if bucket.full_key(key) not in deleted]
+
+    batches = iter(lambda: list(islice(remaining, MAX_KEYS)), [])
+    with closing(map_ahead(delete_batch, batches, 2)) as results, ThreadPoolExecutor(CONCURRENCY) as pool:
+        for unconfirmed in results:
+            list(pool.map(bucket.delete, unconfirmed))

@@ -1,0 +1,156 @@
+"""Classifies S3 errors, retries after temporary errors and adds troubleshooting hints to permanent errors."""
+
+from __future__ import annotations
+
+import random
+import re
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import TypeVar
+
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+
+BACKOFF_SECONDS = (0.5, 1, 2, 4, 8, 16)
+"""Delay before each retry. Up to 25% of random jitter is added, so that threads do not all retry at once."""
+
+_RETRYABLE = frozenset(
+    {
+        *("SlowDown", "InternalError", "ServiceUnavailable", "RequestTimeout"),
+        *("Throttling", "ThrottlingException", "TooManyRequests", "RequestLimitExceeded", "OperationAborted"),
+        # Two writes to the same key conflicted, and AWS asks for a retry.
+        "ConditionalRequestConflict",
+        # The request body was corrupted or truncated in transit.
+        *("BadDigest", "IncompleteBody", "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch"),
+    }
+)
+_RETRYABLE_STATUS = frozenset({408, 425, 429, 500, 502, 503, 504, 507, 509})
+_DENIED = ("AccessDenied", "403")
+_ROLE_HINT = "If no access key is set, check the role of the pod's ServiceAccount."
+_PERMISSIONS_HINT = "Grant the access key the bucket permissions listed in docs/s3.md (list, read, write, delete)."
+_HINTS = {
+    "NoSuchBucket": "Create the bucket, or correct `bucket` in the Secret tiphys-s3.",
+    "InvalidBucketName": "Set `bucket` in the Secret tiphys-s3 to a valid bucket name.",
+    "InvalidAccessKeyId": f"Check `accessKey` in the Secret tiphys-s3. {_ROLE_HINT}",
+    "SignatureDoesNotMatch": "Check `secretKey` and `region` in the Secret tiphys-s3.",
+    "AuthorizationHeaderMalformed": "Check that `region` in the Secret tiphys-s3 is the bucket's region.",
+    "PermanentRedirect": "The bucket is in another region. Correct `region` and `endpoint` in the Secret tiphys-s3.",
+    "RequestTimeTooSkewed": (
+        "The clocks of this node and the S3 server differ by 15 minutes or more. Synchronize them with NTP, "
+        "then run this again."
+    ),
+    "ExpiredToken": (
+        "The temporary credentials have expired. Renew them in the Secret tiphys-s3, or use a workload identity."
+    ),
+    "InvalidToken": "Renew or remove `sessionToken` in the Secret tiphys-s3.",
+    "InvalidIdentityToken": "Check that the role's trust policy matches the cluster's issuer and the ServiceAccount.",
+    "AccessDenied": _PERMISSIONS_HINT,
+    "AllAccessDisabled": _PERMISSIONS_HINT,
+    "403": _PERMISSIONS_HINT,
+    "InvalidObjectState": (
+        "The object is archived. Restore it to a storage class with immediate access, then try again."
+    ),
+    "NotImplemented": "The server does not support this request. See docs/s3.md for settings that avoid it.",
+    "PreconditionFailed": (
+        "The object was replaced during the operation. Stop other writers to this location, then run this again."
+    ),
+}
+_T = TypeVar("_T")
+
+
+class ObjectNotFound(StepError):
+    """The requested key does not exist."""
+
+
+class ObjectUnreadable(StepError):
+    """S3 refused a request because of an object's permissions, KMS key or storage class. Other objects may work."""
+
+
+class ObjectArchived(ObjectUnreadable):
+    """The object is in a storage class such as Glacier, from which it must be restored before it can be read."""
+
+
+def is_denied(error: StepError) -> bool:
+    """Return whether S3 refused a request for lack of permission, and not because of a KMS key or storage class."""
+    response = getattr(error.__cause__, "response", None) or {}
+    return response.get("Error", {}).get("Code") in _DENIED
+
+
+@contextmanager
+def translate_errors(action: str, bucket: str) -> Iterator[None]:
+    """Convert boto3 exceptions to step errors.
+
+    Args:
+        action: Description of the request for error messages, such as "read KEY".
+
+    Raises:
+        ObjectNotFound: The key does not exist.
+        Temporary: The server is unreachable, slow or failing, or the request was corrupted in transit.
+        ObjectUnreadable: Access is denied, or the object is archived.
+        StepError: Any other error, such as a missing bucket or an invalid access key.
+    """
+    from botocore import exceptions as boto
+
+    prefix = f"S3 bucket {bucket}: cannot {action}: "
+    try:
+        yield
+    except boto.ClientError as error:
+        code = str(error.response.get("Error", {}).get("Code", ""))
+        status = int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0) or 0)
+        if code in ("NoSuchKey", "404"):
+            raise ObjectNotFound(f"{prefix}{error}") from error
+        if code in _RETRYABLE or status in _RETRYABLE_STATUS or (code.isdigit() and int(code) in _RETRYABLE_STATUS):
+            raise Temporary(f"{prefix}{error}") from error
+        error_class = ObjectUnreadable if code in _DENIED or code.startswith("KMS.") else StepError
+        hint = _HINTS.get(code, "Check the S3 server for the cause.")
+        if status in (400, 501) and re.search(r"x-amz-(sdk-)?checksum-", str(error), re.IGNORECASE):
+            hint = "The server rejects checksum headers. Set `s3-checksum` to none in the ConfigMap tiphys-settings."
+        raise (ObjectArchived if code == "InvalidObjectState" else error_class)(
+            f"{prefix}{str(error).rstrip('.')}. {hint}"
+        ) from error
+    except (boto.NoCredentialsError, boto.PartialCredentialsError) as error:
+        raise StepError(
+            f"{prefix}no credentials were found. Set `accessKey` and `secretKey` in the Secret tiphys-s3, or give the "
+            "pod a workload identity (see docs/s3.md)."
+        ) from error
+    except boto.SSLError as error:
+        if "CERTIFICATE_VERIFY_FAILED" in str(error):
+            raise StepError(
+                f"{prefix}{error}. The server's certificate is not signed by a trusted CA. Add the CA certificate to "
+                "`caBundle` in the Secret tiphys-s3."
+            ) from error
+        raise Temporary(f"{prefix}{error}") from error
+    except (boto.ParamValidationError, boto.UnauthorizedSSOTokenError) as error:
+        raise StepError(f"{prefix}{error}. See docs/s3.md for the settings.") from error
+    except (boto.BotoCoreError, OSError) as error:
+        raise Temporary(f"{prefix}{error}") from error
+
+
+def with_retries(action: str, bucket: str, act: Callable[[], _T]) -> _T:
+    """Call `act`, retrying with backoff after temporary errors. Each retry is logged.
+
+    Args:
+        action: Description of the request for logs and error messages.
+        act: Function that sends the request. It must be safe to repeat.
+
+    Raises:
+        Temporary: The last attempt also failed with a temporary error.
+        StepError: A permanent error occurred (see `translate_errors`).
+    """
+    for attempt, wait in enumerate((*BACKOFF_SECONDS, None), 1):
+        try:
+            with translate_errors(action, bucket):
+                return act()
+        except Temporary as error:
+            if wait is None:
+                raise Temporary(f"{error} (tried {attempt} times)") from error
+            backoff(action, wait, attempt, error)
+    raise AssertionError("the last attempt raises")
+
+
+def backoff(action: str, seconds: float, attempt: int, error: Exception) -> None:
+    """Log a retry, then sleep for `seconds` plus jitter."""
+    wait = seconds * random.uniform(1, 1.25)
+    log("s3-request-retried", action=action, in_seconds=round(wait, 2), failed_attempts=attempt, reason=str(error))
+    time.sleep(wait)

@@ -1,0 +1,1 @@
+"""Restarts and changes of the primary that keep the group's quorum."""

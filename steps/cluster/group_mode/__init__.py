@@ -1,0 +1,1 @@
+"""Switching a group between single-primary and multi-primary mode."""

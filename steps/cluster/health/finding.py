@@ -1,0 +1,46 @@
+"""Findings: the result of a check, with its severity, impact and recommended action."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from steps.core.report.text import join_names
+
+OK, UNKNOWN, WARNING, CRITICAL = "ok", "unknown", "warning", "critical"
+SEVERITIES = (OK, UNKNOWN, WARNING, CRITICAL)
+
+
+@dataclass(frozen=True)
+class Finding:
+    """The result of one check.
+
+    Attributes:
+        check: Short name of the check.
+        severity: ok, warning or critical, or unknown if the check could not run.
+        seen: The observed state.
+        means: Impact on the cluster's users. It is empty if the check passed.
+        run: Recommended action. It is empty if the check passed.
+    """
+
+    check: str
+    severity: str
+    seen: str
+    means: str = ""
+    run: str = ""
+
+
+def unknown(check: str, why: str, run: str = "") -> Finding:
+    """Return a finding for a check that could not run."""
+    return Finding(check, UNKNOWN, f"could not be checked: {why}", "the result of this check is unknown", run)
+
+
+def health(findings: Sequence[Finding]) -> str:
+    """Return the highest severity among the findings, ignoring unknown ones."""
+    severities = [finding.severity for finding in findings if finding.severity != UNKNOWN]
+    return max(severities, key=SEVERITIES.index, default=OK)
+
+
+def first(items: Sequence[str], most: int = 5) -> str:
+    """Format the first items of a list for a message, as in ``a, b and 3 more``."""
+    return join_names(items, most)

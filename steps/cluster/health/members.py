@@ -1,0 +1,223 @@
+"""Health checks for the replication group: quorum, primary, members, writable servers and operator status."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from steps.cluster.health.facts import Facts
+from steps.cluster.health.finding import CRITICAL, OK, WARNING, Finding, unknown
+from steps.cluster.health.servers import Server
+from steps.cluster.locks import multi_primary
+from steps.cluster.topology import Topology
+from steps.core.report.verdict import count
+
+SINGLE = "group_replication_single_primary_mode"
+TOO_MANY = re.compile(r"\b1040\b")
+"""Matches MySQL error 1040 (Too many connections) in a driver's error message."""
+
+
+def judge_members(facts: Facts) -> list[Finding]:
+    """Check the quorum, the primary, the number of members and their versions."""
+    topology = facts.topology
+    if not topology.quorum:
+        if saturated := [pod for pod, reason in topology.unreachable.items() if TOO_MANY.search(reason)]:
+            return [_too_many_connections(facts, saturated)]
+        reasons = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items())
+        return [
+            Finding(
+                "quorum",
+                CRITICAL,
+                topology.summary() + (f" ({reasons})" if reasons else ""),
+                "the group has no quorum, so the cluster cannot accept writes",
+                "check the server pods; after a complete outage, the operator reboots the group",
+            )
+        ]
+    findings = [Finding("quorum", OK, topology.summary())]
+    if primaries := facts.writers_by_mode:
+        findings.append(Finding("primary", OK, f"multi-primary mode: {', '.join(member.pod for member in primaries)}"))
+    elif topology.primary is None:
+        findings.append(
+            Finding(
+                "primary",
+                CRITICAL,
+                "the majority of members does not report a single ONLINE primary",
+                "writes are blocked until a primary is elected",
+                "run check-cluster again in 30 seconds; if there is still no primary, check the server pods",
+            )
+        )
+    else:
+        findings.append(Finding("primary", OK, topology.primary.pod or topology.primary.host))
+    missing = topology.expected - topology.online
+    if missing > 0:
+        spare = (topology.online - 1) // 2
+        findings.append(
+            Finding(
+                "members",
+                CRITICAL if spare == 0 else WARNING,
+                topology.summary(),
+                f"{missing} of {topology.expected} members missing; the group can tolerate "
+                f"{count(spare, 'more failure')}",
+                "check the pods that are not ready and the operator's log; if a member cannot rejoin because its data "
+                "is damaged, run rebuild-member",
+            )
+        )
+    if topology.expected % 2 == 0 or topology.expected < 3:
+        findings.append(
+            Finding(
+                "member count",
+                WARNING,
+                count(topology.expected, "server"),
+                f"the group can tolerate {count((topology.expected - 1) // 2, 'failure')}",
+                f"run scale-cluster with servers={max(3, topology.expected + 1)}",
+            )
+        )
+    versions = sorted({member.version for member in topology.members})
+    if len(versions) > 1:
+        findings.append(
+            Finding(
+                "versions",
+                WARNING,
+                ", ".join(versions),
+                "members run different MySQL versions, which is expected only during an upgrade",
+                "finish the upgrade",
+            )
+        )
+    return findings
+
+
+def judge_mode(servers: Sequence[Server], topology: Topology) -> list[Finding]:
+    """Warn if the group is in multi-primary mode, in which the operator cannot recover failed members."""
+    online = {member.pod for member in topology.members if member.state == "ONLINE"}
+    primaries = sorted(
+        server.pod for server in servers if server.pod in online and server.settings.get(SINGLE) == "OFF"
+    )
+    if not primaries:
+        return []
+    advice = "run set-topology with mode=single-primary"
+    return [
+        Finding("mode", WARNING, f"multi-primary: {', '.join(primaries)}", multi_primary.OPERATOR_LIMITATIONS, advice)
+    ]
+
+
+def _too_many_connections(facts: Facts, pods: list[str]) -> Finding:
+    """Return the finding for servers that have reached `max_connections`.
+
+    The group itself may be healthy, so the finding does not recommend rebooting the cluster.
+    """
+    topology = facts.topology
+    others = "; ".join(f"{pod}: {reason}" for pod, reason in topology.unreachable.items() if pod not in pods)
+    return Finding(
+        "quorum",
+        CRITICAL,
+        f"could not be checked: {', '.join(pods)} rejected the connection with error 1040, Too many connections"
+        + (f" ({others})" if others else ""),
+        "max_connections is reached and the connection reserved for administrators is in use, so no client can connect",
+        f"close the connections that go through the Routers: kubectl rollout restart deployment/{facts.name}-router; "
+        f"or raise the limit on each affected server, retrying until the command connects: kubectl exec {pods[0]} -c "
+        "mysql -- mysql -u localroot -e 'SET GLOBAL max_connections = 500'; then find the clients that hold the "
+        "connections (SHOW PROCESSLIST), and make the new limit permanent with set-config",
+    )
+
+
+def judge_operator(facts: Facts) -> list[Finding]:
+    """Compare the operator's status with the state that the members report."""
+    topology = facts.topology
+    status = f"status {facts.operator_status or 'empty'}, {facts.operator_online} online"
+    if facts.writers_by_mode:
+        return [Finding("operator", OK, f"{status} (not meaningful for a group in multi-primary mode)")]
+    # Tolerate ONLINE_PARTIAL for a healthy group, because operator 9.1.0-2.2.2 keeps that status after a scale-down.
+    stale = topology.is_whole and facts.operator_status == "ONLINE_PARTIAL"
+    agrees = (facts.operator_status == "ONLINE") == topology.is_whole
+    if facts.operator_online == topology.online and (agrees or stale):
+        return [Finding("operator", OK, status)]
+    return [
+        Finding(
+            "operator",
+            WARNING,
+            f"{status}; the members report: {topology.summary()}",
+            "the operator's status is out of date, or the operator is not running",
+            "rely on the state that the members report; if the difference lasts several minutes, check the "
+            "operator's pod",
+        )
+    ]
+
+
+def judge_metadata(facts: Facts) -> list[Finding]:
+    """Check that every member is in the cluster metadata, on which the Routers and the operator depend."""
+    if facts.topology.primary is None:
+        return []
+    pending = facts.pending
+    if pending.error:
+        return [unknown("metadata", pending.error, "run check-cluster again")]
+    if not pending.unregistered:
+        return [Finding("metadata", OK, "all members are registered")]
+    missing = ", ".join(pending.unregistered)
+    registered = next(
+        (member.pod for member in facts.topology.secondaries if member.pod not in pending.unregistered), ""
+    )
+    repair = (
+        f"kubectl exec -it {registered or 'POD'} -c sidecar -- mysqlsh --py root@127.0.0.1:3306 "
+        "-e \"dba.get_cluster().rescan({'addUnmanaged': True})\""
+    )
+    if not pending.primary_unregistered:
+        return [
+            Finding(
+                "metadata",
+                WARNING,
+                f"missing from the cluster metadata: {missing}",
+                "Routers send no connections to an unregistered member, and if it becomes the primary, no client "
+                "can write",
+                f"run check-cluster again in two minutes; if the member is still missing, run: {repair}",
+            )
+        ]
+    switch = (
+        f"run switch-primary with to={registered} and measure=false; if the member is still missing two minutes "
+        "later, run: "
+    )
+    return [
+        Finding(
+            "metadata",
+            CRITICAL,
+            f"the primary, {facts.topology.primary.pod}, is missing from the cluster metadata",
+            "Routers send no connections to the primary, so no client can write, and the operator cannot rejoin "
+            "failed members",
+            f"{switch if registered else ''}{repair}",
+        )
+    ]
+
+
+def judge_writers(facts: Facts) -> list[Finding]:
+    """Check that no server other than the primary is writable."""
+    topology = facts.topology
+    if topology.primary is None:
+        return []
+    primaries = {member.id for member in topology.members if member.role == "PRIMARY"}
+    unexpected = [pod for pod, view in sorted(topology.views.items()) if view.writable and view.own_id not in primaries]
+    if not unexpected:
+        return [Finding("writers", OK, "only the primary accepts writes")]
+    return [
+        Finding(
+            "writers",
+            CRITICAL,
+            f"{', '.join(unexpected)}: super_read_only is OFF on a server that is not the primary",
+            "writes to that server make its data diverge, or create errant transactions that prevent it from "
+            "rejoining the group",
+            "run SET GLOBAL super_read_only = ON on that server, then run check-cluster again",
+        )
+    ]
+
+
+def judge_pods(facts: Facts) -> list[Finding]:
+    """Return a warning for each pod that is not ready. The warning says why."""
+    impact, advice = "part of the cluster is not running", "run kubectl describe on that pod"
+    findings = []
+    for reason in facts.pods:
+        release = next(
+            (command for pod, command in facts.abandoned_pods.items() if reason.startswith(f"pod {pod} ")), ""
+        )
+        # Operator 9.1.0-2.2.2 leaves a pod in Terminating if its `on_pod_delete` sees two primaries during a failover.
+        # For a stuck pod, recommend removing its finalizers. The operator then rejoins the member to the group.
+        stuck_impact = "the operator has stopped handling this pod, and the member will not recover automatically"
+        findings.append(Finding("pods", WARNING, reason, stuck_impact if release else impact, release or advice))
+    return findings

@@ -1,0 +1,141 @@
+"""Reads a cluster's volumes, PodDisruptionBudgets, nodes, locks and stored configuration from Kubernetes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
+
+from steps.clients.kube import cordon
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.pods import is_terminating, name_of
+from steps.clients.kube.workflows import phase_of
+from steps.cluster.config import stored as cluster_config
+from steps.cluster.health.placement import Note, Placement
+from steps.cluster.health.servers import Server
+from steps.cluster.health.storage import Volume, parse_df, quantity
+from steps.cluster.locks import cluster_lock, journal
+from steps.core.errors import StepError
+
+DF_SECONDS = 15.0
+
+
+def read_config(kube: Kube, cluster: str) -> tuple[str | None, str]:
+    """Read ``spec.mycnf`` from the cluster's ConfigMap. Return `(text, "")`, or `(None, message)` on error."""
+    try:
+        return cluster_config.extra_cnf(kube.get("configmaps", cluster_config.config_map_name(cluster))), ""
+    except StepError as error:
+        return None, str(error)
+
+
+def read_volumes(kube: Kube, pods: Sequence[Object], servers: Sequence[Server]) -> list[Volume]:
+    """Return each server's volume usage, based on ``df`` in its container and the data size reported by MySQL."""
+    by_pod = {server.pod: server for server in servers}
+    try:
+        claims = {name_of(claim): claim for claim in kube.all("persistentvolumeclaims")}
+    except StepError:
+        claims = {}
+
+    def read_volume(pod: Object) -> Volume:
+        name, server = name_of(pod), by_pod.get(name_of(pod))
+        claim = _claim(pod)
+        resource = claims.get(claim) or {}
+        size = ((resource.get("status") or {}).get("capacity") or {}).get("storage")
+        size = size or (((resource.get("spec") or {}).get("resources") or {}).get("requests") or {}).get("storage")
+        disk, error = None, "the server is not responding"
+        if server is not None and not server.error:
+            disk, error = _df(kube, name, server.settings.get("datadir", "/var/lib/mysql"))
+        total, used = disk or (None, 0)
+        stored = server.stored_bytes if server is not None else None
+        return Volume(
+            pod=name,
+            claim=claim,
+            claimed_bytes=quantity(str(size or "")),
+            stored_bytes=stored,
+            disk_bytes=total,
+            used_bytes=used,
+            error=error,
+            claim_deleted=bool(resource) and is_terminating(resource) and not is_terminating(pod),
+        )
+
+    if not pods:
+        return []
+    with ThreadPoolExecutor(max_workers=min(8, len(pods))) as pool:
+        return list(pool.map(read_volume, pods))
+
+
+def _claim(pod: Object) -> str:
+    for volume in (pod.get("spec") or {}).get("volumes") or []:
+        if volume.get("name") == "datadir" and volume.get("persistentVolumeClaim"):
+            return str(volume["persistentVolumeClaim"]["claimName"])
+    return ""
+
+
+def _df(kube: Kube, pod: str, folder: str) -> tuple[tuple[int, int] | None, str]:
+    try:
+        result = kube.execute(pod, "mysql", ["df", "-Pk", folder], timeout=DF_SECONDS)
+    except StepError as error:
+        return None, str(error)
+    if result.exit_code or (usage := parse_df(result.stdout)) is None:
+        return None, f"df exited with code {result.exit_code}: {(result.stderr or result.stdout).strip()[:200]}"
+    return usage, ""
+
+
+def read_placement(kube: Kube, cluster: Object, servers: Sequence[Object], routers: Sequence[Object]) -> Placement:
+    """Read the cluster's budgets, cordoned nodes and locks. Objects that cannot be read are set to None."""
+    read_error, budgets, nodes = "", None, None
+    try:
+        budgets = kube.all("poddisruptionbudgets")
+        nodes = kube.all("nodes")
+    except StepError as error:
+        read_error = str(error)
+    server_nodes = {str((pod.get("spec") or {}).get("nodeName") or "") for pod in servers}
+    cordons = (
+        None if nodes is None else {name_of(node): cordon.read(node) for node in nodes if cordon.is_cordoned(node)}
+    )
+    relevant = (
+        None if cordons is None else {name: note for name, note in cordons.items() if note or name in server_nodes}
+    )
+    return Placement(
+        servers=servers,
+        routers=routers,
+        budgets=budgets,
+        notes=_notes(kube, cluster, nodes or []),
+        cordoned=relevant,
+        read_error=read_error,
+    )
+
+
+def _notes(kube: Kube, cluster: Object, nodes: Sequence[Object]) -> list[Note]:
+    """Return the locks that drills and runbooks hold for the cluster, one per workflow and location."""
+    notes: list[Note] = []
+    name = name_of(cluster)
+    if (lock := cluster_lock.read(cluster)) is not None:
+        notes.append(_note(kube, f"cluster {name}", lock.workflow, lock.fault, lock.since, lock.expires))
+    try:
+        entries = [entry for entry in journal.entries(kube) if entry.cluster == name]
+    except StepError:
+        entries = []
+    for recorded in (entry.lock for entry in entries):
+        if lock is None or recorded.workflow != lock.workflow:
+            notes.append(
+                _note(kube, "the drill journal", recorded.workflow, recorded.fault, recorded.since, recorded.expires)
+            )
+    for node in nodes:
+        if (cordoned := cordon.read(node)) is not None and cordoned.namespace in ("", kube.namespace):
+            notes.append(
+                _note(kube, f"node {name_of(node)}", cordoned.workflow, "a cordon", cordoned.since, cordoned.expires)
+            )
+    return notes
+
+
+def _note(kube: Kube, where: str, workflow: str, what: str, since: str, expires: str) -> Note:
+    runs = kube.all("workflows", fields=f"metadata.name={workflow}") if workflow else []
+    phases = {name_of(run): phase_of(run) for run in runs}
+    if workflow in phases:
+        state = f"run is {phases[workflow] or 'new'}"
+    else:
+        state = f"valid until {expires}" if expires else "run no longer exists"
+    lock = cluster_lock.ClusterLock(workflow, what, since, expires=expires)
+    over = cluster_lock.is_stale(lock, phases, datetime.now(UTC))
+    return Note(where=where, workflow=workflow, what=what, since=since, state=state, over=over)

@@ -1,0 +1,102 @@
+"""The JSON form of a cluster lock, which is stored both in the cluster's annotation and in the journal ConfigMap."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field
+from typing import Any
+
+from steps.clients.kube.client import Object
+
+ANNOTATION = "tiphys.dev/drill"
+"""The InnoDBCluster annotation in which the lock is stored."""
+SEEN_PRIMARY = "tiphys.dev/seen-primary"
+"""Annotation with the primary seen by the last hourly health check. Locking the cluster removes the annotation."""
+WAITING_FOR, SUSPENDED = "waiting_for", "suspended"
+"""Keys in a lock's state. See :mod:`steps.cluster.locks.waiting_rollback`."""
+
+
+@dataclass(frozen=True)
+class ClusterLock:
+    """The run that is changing a cluster, and the state needed to roll its changes back.
+
+    Attributes:
+        workflow: Name of the workflow that holds the lock.
+        fault: Name of the fault or runbook.
+        since: ISO 8601 time at which the lock was acquired.
+        previous_state: State needed for a rollback. It is stored under the key `before`.
+        expires: ISO 8601 time after which the lock is stale, for a run outside a workflow. Inside a workflow it is
+            empty, and the lock becomes stale when the workflow ends.
+    """
+
+    workflow: str
+    fault: str
+    since: str
+    previous_state: dict[str, Any] = field(default_factory=dict)
+    expires: str = ""
+
+    @property
+    def waiting_for(self) -> list[str]:
+        """Pods of the members without which the run's rollback cannot finish."""
+        pods = self.previous_state.get(WAITING_FOR)
+        return [str(pod) for pod in pods] if isinstance(pods, list) else []
+
+    @property
+    def suspended(self) -> ClusterLock | None:
+        """The lock that this one took over, and that is restored when this one is released."""
+        try:
+            return from_values(self.previous_state.get(SUSPENDED))
+        except TypeError:
+            return None
+
+    def stored(self) -> dict[str, Any]:
+        """Return the lock in its stored format, which every release can read."""
+        values = asdict(self)
+        return {("before" if name == "previous_state" else name): value for name, value in values.items()}
+
+
+def from_values(values: Any) -> ClusterLock:
+    """Rebuild a lock from the result of :meth:`ClusterLock.stored`. Raise TypeError if a value has the wrong type."""
+    if not isinstance(values, dict):
+        raise TypeError(f"a lock must be a JSON object, not {values!r}")
+    texts = {name: values.get(name, "") for name in ("workflow", "fault", "since", "expires")}
+    previous_state = values.get("before", {})
+    if not isinstance(previous_state, dict) or not all(isinstance(text, str) for text in texts.values()):
+        raise TypeError(f"a lock must have string fields, and `before` must be an object; got {values!r}")
+    return ClusterLock(previous_state=previous_state, **texts)
+
+
+def read_annotation(cluster: Object) -> ClusterLock | None:
+    """Return the lock that a run holds on an InnoDBCluster, or None. A malformed lock has an empty `workflow`."""
+    text = (cluster["metadata"].get("annotations") or {}).get(ANNOTATION)
+    if not text:
+        return None
+    try:
+        return from_values(json.loads(text))
+    except (ValueError, TypeError):
+        return ClusterLock("", "", "")
+
+
+def rebuild_advice(cluster: str, pods: Sequence[str]) -> str:
+    """Return the sentences that name the members that are down, and the command that rebuilds the first one."""
+    return (
+        f"Not ONLINE: {', '.join(pods)}. If a member does not return and the group has a primary, run: tiphys submit "
+        f"rebuild-member -p cluster={cluster} -p member={pods[0]} -p accept=unreachable (this deletes the member's "
+        "data). Otherwise, run check-cluster."
+    )
+
+
+def held_message(cluster: str, lock: ClusterLock) -> str:
+    """Return the refusal message for a cluster whose lock another run holds."""
+    if lock.waiting_for:
+        return (
+            f"Cluster {cluster} is locked by workflow {lock.workflow!r}, whose rollback the CronWorkflow reap finishes "
+            f"when all members are ONLINE. {rebuild_advice(cluster, lock.waiting_for).rstrip('.')}"
+        )
+    holder = f"workflow {lock.workflow!r} since {lock.since}" if lock.workflow else "an unknown workflow"
+    return (
+        f"Cluster {cluster} is locked by {holder} (annotation {ANNOTATION}). Wait for that workflow to end. If it no "
+        "longer exists, the CronWorkflow reap rolls its changes back and releases the lock within minutes. To do that "
+        f"now, run: step drill-undo --namespace NAMESPACE --cluster {cluster} --workflow {lock.workflow or 'NAME'}"
+    )

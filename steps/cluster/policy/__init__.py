@@ -1,0 +1,1 @@
+"""The labels and annotations with which users configure and protect a cluster."""

@@ -1,0 +1,37 @@
+"""Waits for the secondaries to apply the primary's transactions, so that clients can read them on any member."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.cluster.topology import Topology
+from steps.core.errors import Temporary
+from steps.core.log import log
+
+APPLY_SECONDS = 900.0
+
+
+def wait_until_applied(topology: Topology, credentials: Credentials, gtids: str) -> None:
+    """Wait until every ONLINE secondary has applied a GTID set. Raise Temporary after APPLY_SECONDS."""
+    members = [member for member in topology.secondaries if member.address]
+    if not members:
+        return
+    with ThreadPoolExecutor(max_workers=len(members)) as pool:
+        futures = {
+            member.pod: pool.submit(_wait, member.address, f"member {member.pod}", credentials, gtids)
+            for member in members
+        }
+    lagging = [pod for pod, future in futures.items() if not future.result()]
+    if lagging:
+        raise Temporary(
+            f"All rows are committed, but {', '.join(lagging)} did not apply them within {APPLY_SECONDS:.0f} s."
+        )
+
+
+def _wait(host: str, member: str, credentials: Credentials, gtids: str) -> bool:
+    with session(host, SERVER_PORT, credentials, what=member, read_timeout=APPLY_SECONDS + 10) as connection:
+        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}")
+        rows = query(connection, "SELECT WAIT_FOR_EXECUTED_GTID_SET(%s, %s)", [gtids, APPLY_SECONDS])
+        log("transactions-applied" if rows[0][0] == 0 else "transactions-delayed", member=member)
+        return bool(rows[0][0] == 0)

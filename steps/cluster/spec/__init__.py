@@ -1,0 +1,1 @@
+"""Building, copying and checking the spec of an InnoDBCluster."""

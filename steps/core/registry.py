@@ -1,0 +1,34 @@
+"""The names of all steps. A step's module is imported only if the step is used."""
+
+from __future__ import annotations
+
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING
+
+from steps.core.runbook import runbook_modules
+
+if TYPE_CHECKING:
+    from steps.core.declare import StepCommand
+
+_SHARED_STEPS = {
+    "drill-approval": ("steps.drills.approval:drill_approval", "Continue a drill if it has been approved."),
+    "drill-late-report": ("steps.drills.report.late_step:drill_late_report", "Report on a drill that was stopped."),
+    "drill-report": ("steps.drills.report.step:drill_report", "Compute a drill's verdict and write its report."),
+    "drill-undo": ("steps.runs.rollback.step:drill_undo", "Undo the changes that a drill made."),
+    "drill-verify": ("steps.drills.verify:drill_verify", "Check that every member has every acknowledged write."),
+    "notify": ("steps.runs.notify.step:notify", "Report a run's failure or waiting approval."),
+    "verify-remove": ("steps.backups.scratch.cluster:verify_remove", "Remove a verification's scratch cluster."),
+    "verify-scratch": ("steps.backups.scratch.cluster:verify_scratch", "Create a verification's scratch cluster."),
+}
+"""The steps that several templates run. All others are listed in `STEPS` of their runbook's `runbook.py`."""
+
+COMMANDS: dict[str, tuple[str, str]] = _SHARED_STEPS | {
+    name: entry for module in runbook_modules() for name, entry in getattr(module, "STEPS", {}).items()
+}
+"""Import path and one-line help of each command. The help is duplicated so that `--help` need not import the steps."""
+
+
+def find_step(name: str) -> StepCommand:
+    """Import and return a step. With this, a runbook can run another one's step or check its options."""
+    command: StepCommand = resolve_name(COMMANDS[name][0])
+    return command

@@ -1,0 +1,16 @@
+"""Parses the timestamps that programs write."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+EPOCH = datetime.fromtimestamp(0, UTC)
+
+
+def parse_time(text: object) -> datetime | None:
+    """Parse an ISO 8601 time and convert it to UTC, or return None if it is invalid. The default time zone is UTC."""
+    try:
+        parsed = datetime.fromisoformat(str(text))
+    except ValueError:
+        return None
+    return parsed.astimezone(UTC) if parsed.tzinfo else parsed.replace(tzinfo=UTC)

@@ -1,0 +1,91 @@
+"""Protects other InnoDBClusters on the node, whose pods may be evicted only if those clusters also allow drills.
+
+A PodDisruptionBudget is not enough. The pod of a member that is partitioned, or frozen by another drill, is still
+Ready. The budget would therefore allow the eviction of a second member, and that cluster would lose quorum.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+
+from steps.clients.kube.client import CLUSTER_LABEL, Object
+from steps.clients.kube.pods import last_change, name_of, why_not_ready
+from steps.cluster.locks.cluster_lock import read
+from steps.cluster.policy.declaration import PROTECTED
+from steps.cluster.policy.declared import Declarations
+from steps.cluster.policy.production import is_production, is_protected
+from steps.drills.faults.drain.eviction import REJOIN_SECONDS
+from steps.drills.guards import ALLOWED_LABEL, ENVIRONMENT_LABEL
+
+Key = tuple[str, str]
+"""Namespace and name of an InnoDBCluster."""
+
+
+def other_clusters_on_node(pods: Iterable[Object], own: Key) -> dict[Key, list[str]]:
+    """Group the server and Router pods in `pods` by InnoDBCluster. Omit `own`, the cluster that the drill targets."""
+    pods_by_cluster: dict[Key, list[str]] = {}
+    for pod in pods:
+        if (key := _cluster_of(pod)) is not None and key != own:
+            pods_by_cluster.setdefault(key, []).append(name_of(pod))
+    return pods_by_cluster
+
+
+def servers_of_other_clusters(pods: Iterable[Object], own: Key) -> dict[str, Key]:
+    """Map the UID of each server pod in `pods` to its InnoDBCluster. Omit `own`, the cluster that the drill targets."""
+    servers = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get("component") == "mysqld"]
+    clusters = {str(pod["metadata"]["uid"]): _cluster_of(pod) for pod in servers}
+    return {uid: key for uid, key in clusters.items() if key is not None and key != own}
+
+
+def _cluster_of(pod: Object) -> Key | None:
+    name = (pod["metadata"].get("labels") or {}).get(CLUSTER_LABEL)
+    return (str(pod["metadata"].get("namespace") or ""), str(name)) if name else None
+
+
+def recently_restarted(servers: Iterable[Object], now: datetime) -> str:
+    """Describe the first server pod that is not ready or has just restarted, and so may not be in its group.
+
+    Return an empty string if there is no such pod.
+    """
+    for pod in servers:
+        if reason := why_not_ready(pod):
+            return f"pod {name_of(pod)} {reason}"
+        changed_at = last_change(pod, "mysql")
+        if changed_at is not None and (seconds := (now - changed_at).total_seconds()) < REJOIN_SECONDS:
+            pod_name = name_of(pod)
+            return f"mysqld in {pod_name} started or stopped {seconds:.0f} s ago and may not have rejoined its group"
+    return ""
+
+
+def clusters_that_block(
+    pods: Mapping[Key, Sequence[str]], clusters: Iterable[Object], declared: Mapping[str, Declarations] | None = None
+) -> list[str]:
+    """Return one reason for each other cluster whose pods must not be evicted.
+
+    Args:
+        pods: The pods to evict by cluster, as returned by :func:`other_clusters_on_node`.
+        clusters: All InnoDBClusters in all namespaces.
+        declared: The declared clusters, by namespace.
+    """
+    by_key = {(str(cluster["metadata"].get("namespace") or ""), name_of(cluster)): cluster for cluster in clusters}
+    reasons = []
+    for key, names in sorted(pods.items()):
+        if (blocking := by_key.get(key)) is None:
+            continue  # Pods left over from a deleted cluster need no protection.
+        declarations = (declared or {}).get(key[0], Declarations())
+        labels = declarations.apply(blocking)["metadata"].get("labels") or {}
+        if refusal := declarations.drill_refusal(key[1]):
+            reason = refusal
+        elif labels.get(ALLOWED_LABEL) != "allowed":
+            reason = f"that cluster is not labelled {ALLOWED_LABEL}=allowed"
+        elif is_production(labels):
+            label = f"{PROTECTED}=on" if is_protected(labels) else f"{ENVIRONMENT_LABEL}=production"
+            reason = f"that cluster is labelled {label}, and its owners have not approved this drill"
+        elif (lock := read(blocking)) is not None:
+            reason = f"that cluster is locked by run {lock.workflow!r} ({lock.fault or 'unknown'})"
+        else:
+            continue
+        pod_names = ", ".join(sorted(names))
+        reasons.append(f"the drain would also evict {pod_names} of cluster {'/'.join(key)}, but {reason}")
+    return reasons

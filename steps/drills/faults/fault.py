@@ -1,0 +1,138 @@
+"""The base class for faults. :mod:`steps.drills.faults.registry` lists the implementations."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.topology import Member, Topology
+from steps.core.errors import StepError
+from steps.drills.faults.evidence import Evidence, Proof, ServerProcess, Target
+from steps.drills.faults.samples import PodSample
+
+
+@dataclass(frozen=True)
+class FaultContext:
+    """The cluster into which a fault is injected, and the API client and credentials for accessing it.
+
+    Attributes:
+        run: Name of the drill's workflow.
+    """
+
+    kube: Kube
+    cluster: str
+    credentials: Credentials
+    run: str = ""
+
+
+class Fault:
+    """A kind of fault. By default, it targets the primary.
+
+    Attributes:
+        name: Value of the `fault` parameter that selects this fault.
+        event: Past-tense description for the report, such as "the primary was killed".
+        removes_member: Whether the fault temporarily removes a member, in which case the rest must keep quorum.
+        outage: Whether the fault removes quorum and blocks all writes until the group is repaired. Such a fault
+            requires `allow-outage`, and the no-quorum and no-primary abort limits do not apply to it.
+        has_duration: Whether the fault stays active until `stop` is called after `hold-seconds`.
+    """
+
+    name = ""
+    event = ""
+    removes_member = True
+    has_duration = False
+    outage = False
+
+    def group_preconditions(self, topology: Topology) -> list[str]:
+        """Return the fault-specific reasons why the group's current state does not allow the injection."""
+        return [] if topology.secondaries else ["there is no ONLINE secondary that could become primary"]
+
+    def target_preconditions(self, target: Target) -> list[str]:
+        """Return the reasons why the fault cannot be injected into this target. Called before any change is made."""
+        return []
+
+    def cluster_preconditions(self, context: FaultContext, target: Target) -> list[str]:
+        """Return the reasons why the Kubernetes cluster does not support this fault. Called before any change."""
+        return []
+
+    def describe(self, target: Target) -> str:
+        """Describe the planned injection for the dry run and the report."""
+        raise NotImplementedError
+
+    def target_member(self, topology: Topology) -> Member | None:
+        """Return the member to target, or None if there is no primary."""
+        return topology.primary
+
+    def other_members(self, topology: Topology) -> Sequence[Member]:
+        """Return the members that the fault affects in addition to its main target."""
+        return ()
+
+    def members_lost(self, topology: Topology) -> int:
+        """Return the number of members that the fault temporarily removes."""
+        return 1 if self.removes_member else 0
+
+    def injection_timeout(self, target: Target) -> float:
+        """Return the timeout for the injection itself, in seconds. It is added to the recovery timeout."""
+        return 0.0
+
+    def termination_seconds(self, target: Target) -> float:
+        """Return the number of seconds that the target may take to terminate before it can restart."""
+        return 0.0
+
+    def detection_timeout(self, target: Target) -> float:
+        """Return how many seconds to wait after the injection for proof that the fault took effect."""
+        return 30.0
+
+    def preferred_primary(self, context: FaultContext, topology: Topology) -> str:
+        """Return the `server_uuid` of the member to promote, or an empty string if the group elects the primary."""
+        return ""
+
+    def process(self, context: FaultContext, topology: Topology) -> ServerProcess | None:
+        """Identify the primary's mysqld process, for faults that signal it again later. Other faults return None."""
+        return None
+
+    def router(self, context: FaultContext) -> PodSample | None:
+        """Return the Router to target, or None if the fault does not target a Router."""
+        return None
+
+    def inject(self, context: FaultContext, target: Target) -> str | None:
+        """Inject the fault, and return a description of any observed effect that the samples cannot show."""
+        raise NotImplementedError
+
+    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+        """Return proof that the fault took effect, or None if there is none yet."""
+        raise NotImplementedError
+
+    def interrupt(self) -> None:
+        """Ask a running injection to return early. Called from another thread, before `stop`."""
+
+    def eviction_records(self) -> list[dict[str, Any]]:
+        """Return a record for each pod that the fault evicted. The drill's report lists these records."""
+        return []
+
+    def has_recovered(self, target: Target, evidence: Evidence) -> bool:
+        """Return whether the target has recovered. The drill separately checks the group's state and the writes."""
+        return True
+
+    def stop(self, context: FaultContext, target: Target) -> None:
+        """End a fault that has a duration, after `hold-seconds` or when the drill ends. Must be idempotent."""
+
+    def verify_ended(self, context: FaultContext, target: Target) -> str:
+        """Verify that the fault has ended, and return the evidence for the report. Called after `stop` and `undo`.
+
+        Raises:
+            StepError: The fault is still active, or its state is unknown.
+        """
+        if self.has_duration:
+            raise StepError(f"fault {self.name} has no check to confirm that it has ended")
+        return "the injection has finished, and this fault has no lasting effect"
+
+    def undo(self, context: FaultContext, previous_state: dict[str, Any]) -> list[str]:
+        """Roll back the fault and return the changes made. Must be idempotent.
+
+        `previous_state` is the state that the drill stored in the cluster lock.
+        """
+        return []

@@ -1,0 +1,170 @@
+"""The registry of faults that a drill can inject, and the implementations of the simple faults.
+
+`stop` ends a lasting fault, such as a frozen process or a network partition. `undo` rolls back any remaining changes,
+using the state in the cluster lock.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steps.clients.mysql.connection import SERVER_PORT, query, session
+from steps.cluster.changes.election import applier_queues, choose_primary, election_weights
+from steps.cluster.topology import Topology
+from steps.drills.faults.evidence import (
+    Evidence,
+    Proof,
+    Target,
+    first_effect,
+    left_group_at,
+    new_primary,
+    process_replaced,
+    target_pod_replaced,
+)
+from steps.drills.faults.fault import Fault, FaultContext
+from steps.drills.faults.freeze import Freeze
+from steps.drills.faults.outage import FullOutage, QuorumLoss
+from steps.drills.faults.partition import Partition
+from steps.drills.faults.router_kill import RouterKill
+from steps.drills.faults.server_signal import KILL, signal_server
+
+
+class Switchover(Fault):
+    """Performs a planned switchover, to show how maintenance affects clients."""
+
+    name = "switchover"
+    event = "the primary handed over to another member"
+    removes_member = False
+
+    def describe(self, target: Target) -> str:
+        return f"group_replication_set_as_primary({target.preferred_primary!r}) on {target.pod}; no server stops"
+
+    def preferred_primary(self, context: FaultContext, topology: Topology) -> str:
+        """Return the ID of the ONLINE secondary that switch-primary would rank highest."""
+        assert topology.primary is not None
+        weights = election_weights(topology, context.credentials)
+        chosen = choose_primary(topology.secondaries, weights, applier_queues(topology.primary, context.credentials))
+        assert chosen is not None  # `group_preconditions` has checked that there is an ONLINE secondary.
+        return chosen.id
+
+    def inject(self, context: FaultContext, target: Target) -> None:
+        """Switch the primary. Running transactions get up to 20 s to finish."""
+        options: dict[str, Any] = {"what": f"primary {target.pod}", "read_timeout": 60}
+        with session(target.initial_pod.address, SERVER_PORT, context.credentials, **options) as primary:
+            query(primary, "SELECT group_replication_set_as_primary(%s, 20)", (target.preferred_primary,))
+
+    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+        """Return proof of the switchover once the majority reports a different primary."""
+        snapshot = new_primary(target, evidence)
+        if snapshot is None or snapshot.topology.primary is None:
+            return None
+        new_name = snapshot.topology.primary.pod or snapshot.topology.primary.id
+        return Proof(snapshot.at, snapshot.at, f"the primary changed from {target.pod} to {new_name}")
+
+
+class DeletePod(Fault):
+    """Deletes the primary's pod gracefully, to show how an eviction or a node drain affects clients."""
+
+    name = "delete-pod"
+    event = "the primary's pod was deleted"
+
+    def describe(self, target: Target) -> str:
+        return f"delete pod {target.pod} through the API with its own grace period of {target.grace_seconds} s"
+
+    def termination_seconds(self, target: Target) -> float:
+        """Return the pod's grace period, which includes the time of its preStop hook."""
+        return float(target.grace_seconds)
+
+    def detection_timeout(self, target: Target) -> float:
+        """Return the pod's grace period plus a margin, because the pod must terminate before it is replaced."""
+        return self.termination_seconds(target) + 30.0
+
+    def inject(self, context: FaultContext, target: Target) -> None:
+        """Delete the pod by its UID, so that a replacement with the same name is not deleted."""
+        context.kube.delete("pods", target.pod, uid=target.initial_pod.uid)
+
+    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+        """Return proof of the fault once the pod has a new UID and the member has left the group."""
+        return _require_group_exit(target, evidence, target_pod_replaced(target, evidence))
+
+
+class _ServerExit(Fault):
+    """A fault that ends the mysqld process but keeps its pod."""
+
+    def proof(self, target: Target, evidence: Evidence) -> Proof | None:
+        """Return proof of the fault once mysqld has exited or restarted and the member has left the group."""
+        return _require_group_exit(target, evidence, process_replaced(target, evidence))
+
+
+class Crash(_ServerExit):
+    """Kills mysqld on the primary, to show how a crash or the out-of-memory killer affects clients."""
+
+    name = "crash"
+    event = "the primary's mysqld was killed"
+
+    def describe(self, target: Target) -> str:
+        return f"kill -9 of mysqld in container mysql of {target.pod} (SIGABRT if it is process 1)"
+
+    def inject(self, context: FaultContext, target: Target) -> None:
+        """Kill mysqld from inside its container."""
+        signal_server(context, target, KILL)
+
+
+class RestartContainer(_ServerExit):
+    """Shuts down mysqld on the primary cleanly, to show how a server restart affects clients."""
+
+    name = "restart-container"
+    event = "the primary's container was restarted"
+
+    def describe(self, target: Target) -> str:
+        return f"kill -15 of mysqld in container mysql of {target.pod}, which shuts it down and restarts the container"
+
+    def termination_seconds(self, target: Target) -> float:
+        """Return the pod's grace period, which is how long a server may take to shut down."""
+        return float(target.grace_seconds)
+
+    def detection_timeout(self, target: Target) -> float:
+        """Return how long to wait for proof of the restart: the pod's grace period plus a margin."""
+        return self.termination_seconds(target) + 30.0
+
+    def inject(self, context: FaultContext, target: Target) -> None:
+        """Send SIGTERM to mysqld. This works even if mysqld is PID 1, because mysqld has a handler for the signal."""
+        signal_server(context, target, 'kill -15 "$pid"')
+
+
+def _require_group_exit(target: Target, evidence: Evidence, replacement: Proof | None) -> Proof | None:
+    """Return proof that the target terminated and left the group, or None until both have happened.
+
+    `replacement` is the proof that the target's pod or process terminated or was replaced.
+    """
+    left_at = left_group_at(target, evidence)
+    if replacement is None or left_at is None:
+        return None
+    effect = first_effect(target, evidence)
+    at = min(time for time in (effect, left_at, replacement.at) if time is not None)
+    return Proof(at, max(left_at, replacement.seen_at), f"{replacement.text}; the member left the group")
+
+
+FAULTS: dict[str, Fault] = {
+    fault.name: fault
+    for fault in (
+        Switchover(),
+        DeletePod(),
+        Crash(),
+        RestartContainer(),
+        Freeze(),
+        Partition(),
+        RouterKill(),
+        QuorumLoss(),
+        FullOutage(),
+    )
+}
+
+
+def get_fault(name: str, *, survivor: str = "primary") -> Fault:
+    """Return the fault with the given name.
+
+    Args:
+        survivor: The member that the fault quorum-loss leaves running.
+    """
+    return QuorumLoss(survivor) if name == QuorumLoss.name else FAULTS[name]

@@ -1,0 +1,1 @@
+"""The result, verdict and report of a drill."""

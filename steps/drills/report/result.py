@@ -1,0 +1,250 @@
+"""Pure functions that compute a drill's result from its measurement and verification."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from steps.drills.faults.evidence import new_primary_writable
+from steps.drills.faults.samples import GroupSnapshot
+from steps.drills.measurement import Measurement
+from steps.drills.report.advice import Advice, advise
+from steps.drills.report.slowness import DegradedPeriod, degraded_periods
+from steps.drills.report.timeline import Band, Timeline, bands, timeline
+from steps.drills.report.verdict import Verdict, judge
+from steps.drills.workload import http_summary as application
+from steps.drills.workload.attempts import Attempt, Outcome
+from steps.drills.workload.downtime import Downtime, downtime
+from steps.drills.workload.verification import Verification
+
+SCHEMA = 1
+"""Schema version of report.json. Adding fields does not change it."""
+
+
+@dataclass(frozen=True)
+class Latency:
+    """Latencies of acknowledged attempts in milliseconds."""
+
+    median: float
+    p99: float
+    worst: float
+
+
+@dataclass(frozen=True)
+class Result:
+    """The evaluated result of a drill.
+
+    Attributes:
+        verification: None if the writes were not verified.
+        reads: Read downtime. None if the drill had no readers.
+        app: Availability of the application. None if no application was monitored.
+        slow_writes: Periods in which writes succeeded but were slow.
+        worst_client: Longest time that any single writer had no acknowledgement, in seconds.
+        worst_reader: Longest time that any single reader had no response, in seconds. 0 without readers.
+        bands: States of each member over time, by server UUID.
+        pods: Pod names by server UUID.
+        new_primary: Pod name of the new primary. Empty if none was elected.
+        write_latency: Write latency before the fault.
+        read_latency: Read latency before the fault.
+    """
+
+    measurement: Measurement
+    verification: Verification | None
+    writes: Downtime
+    reads: Downtime | None
+    app: application.HttpAvailability | None
+    slow_writes: tuple[DegradedPeriod, ...]
+    worst_client: float
+    worst_reader: float
+    timeline: Timeline
+    bands: dict[str, list[Band]]
+    pods: dict[str, str]
+    new_primary: str
+    verdict: Verdict
+    advice: tuple[Advice, ...]
+    write_latency: Latency | None
+    read_latency: Latency | None
+
+    @property
+    def lost(self) -> int:
+        return len(self.verification.lost) if self.verification else 0
+
+    @property
+    def in_doubt(self) -> int:
+        return len(self.measurement.writes(Outcome.IN_DOUBT))
+
+
+def evaluate(measurement: Measurement, verification: Verification | None) -> Result:
+    """Evaluate a drill. The result depends only on the two arguments."""
+    fault_at = measurement.injected_at if measurement.injected_at is not None else measurement.ended_at
+    evidence = measurement.evidence()
+    events = timeline(
+        measurement.target, evidence, measurement.proof, measurement.of_kind("write"), measurement.released_at
+    )
+    writes = downtime(measurement.acknowledged("write"), 0.0, fault_at, measurement.ended_at)
+    has_readers = any(client.kind == "read" for client in measurement.clients)
+    reads = downtime(measurement.acknowledged("read"), 0.0, fault_at, measurement.ended_at) if has_readers else None
+    worst_writer, worst_reader = (
+        max((_client_downtime(attempts, fault_at, measurement) for attempts in measurement.of_kind(kind)), default=0.0)
+        for kind in ("write", "read")
+    )
+    elected_pod = next((event.note for event in events.moments if event.key == "elected"), "")
+    pods = {sample.view.own_id: sample.pod for sample in measurement.members if sample.view is not None}
+    states = bands(evidence.snapshots, _servers(evidence.snapshots, pods), measurement.ended_at)
+    recovered_at = max((event.at for event in events.moments if event.at is not None), default=fault_at)
+    url = str(measurement.parameters.get("app_url") or "")
+    app = (
+        application.summarize(url, measurement.requests, fault_at, recovered_at, measurement.ended_at) if url else None
+    )
+    slow = degraded_periods(measurement.of_kind("write"), fault_at, measurement.ended_at, states, pods)
+    return Result(
+        measurement=measurement,
+        verification=verification,
+        writes=writes,
+        reads=reads,
+        app=app,
+        slow_writes=slow,
+        worst_client=worst_writer,
+        worst_reader=worst_reader,
+        timeline=events,
+        bands=states,
+        pods=pods,
+        new_primary=elected_pod,
+        verdict=judge(measurement, writes, verification, slow, app),
+        advice=advise(
+            measurement.fault,
+            events,
+            measurement.settings,
+            writes.longest,
+            worst_writer,
+            cluster=measurement.cluster,
+            writable_at=new_primary_writable(measurement.target, evidence),
+            outage=measurement.target.outage,
+        ),
+        write_latency=_latency(measurement.of_kind("write"), fault_at),
+        read_latency=_latency(measurement.of_kind("read"), fault_at),
+    )
+
+
+def _client_downtime(attempts: Sequence[Attempt], fault_at: float, measurement: Measurement) -> float:
+    ends = [a.end for a in attempts if a.served and a.end is not None]
+    return downtime(ends, 0.0, fault_at, measurement.ended_at).longest
+
+
+def _servers(snapshots: Sequence[GroupSnapshot], pods: dict[str, str]) -> list[str]:
+    server_ids = {member.id for snapshot in snapshots for member in snapshot.topology.members} | set(pods)
+    return sorted(server_ids, key=lambda server: pods.get(server, server))
+
+
+def _latency(clients: Sequence[Sequence[Attempt]], before: float) -> Latency | None:
+    latencies = sorted(
+        (a.end - a.start) * 1000
+        for attempts in clients
+        for a in attempts
+        if a.outcome is Outcome.ACKNOWLEDGED and a.end is not None and a.end <= before and a.connected is None
+    )
+    if not latencies:
+        return None
+    return Latency(
+        statistics.median(latencies), latencies[min(len(latencies) - 1, int(len(latencies) * 0.99))], latencies[-1]
+    )
+
+
+def to_json(result: Result) -> dict[str, Any]:
+    """Return the content of report.json, which has a stable schema.
+
+    The top-level keys are:
+
+    - ``schema``, ``verdict``, ``sentence``, ``reasons``, ``advice``.
+    - ``run``, ``namespace``, ``cluster``, ``fault``, ``plan``, ``started_at``, ``new_primary``.
+    - ``numbers``: durations in seconds and counts, or null if not measured.
+    - ``timeline`` and ``phases``: times are seconds after the fault, or null if an event was not observed.
+    - ``application``: see :func:`steps.drills.workload.http_summary.to_json`. Null if no application was monitored.
+    - ``copies``: each member's test rows. ``lost`` and ``diverged``: the missing writes.
+    - ``evictions`` and ``placement``: the evicted pods of a node drain, and the members that then shared a node.
+    - ``slow_writes``: periods of slow writes.
+    - ``parameters``, ``settings``, ``versions``.
+    - ``measuring``: scheduling delays, stalls, gaps in the measurement, and evidence that the fault ended.
+    """
+    m, v = result.measurement, result.verification
+    fault_at = m.injected_at or 0.0
+
+    def after(at: float | None) -> float | None:
+        return None if at is None else round(at - fault_at, 3)
+
+    counts = {outcome: len(m.writes(outcome)) for outcome in Outcome}
+    return {
+        "schema": SCHEMA,
+        "verdict": result.verdict.outcome,
+        "sentence": result.verdict.sentence,
+        "reasons": list(result.verdict.reasons),
+        "run": m.run,
+        "namespace": m.namespace,
+        "cluster": m.cluster,
+        "fault": m.fault,
+        "plan": m.plan,
+        "started_at": m.started_at,
+        "new_primary": result.new_primary,
+        "numbers": {
+            "write_downtime_seconds": round(result.writes.longest, 3),
+            "total_write_downtime_seconds": round(result.writes.total, 3),
+            "write_outages": len(result.writes.outages),
+            "slow_write_seconds": round(sum(slow.length for slow in result.slow_writes), 3),
+            "worst_client_seconds": round(result.worst_client, 3),
+            "worst_reader_seconds": round(result.worst_reader, 3) if result.reads else None,
+            "read_downtime_seconds": round(result.reads.longest, 3) if result.reads else None,
+            "app_downtime_seconds": round(result.app.downtime.longest, 3) if result.app else None,
+            "read_outages": len(result.reads.outages) if result.reads else None,
+            "normal_write_spacing_seconds": round(result.writes.baseline_interval, 4),
+            "full_redundancy_seconds": after(result.timeline.at("whole")),
+            "acknowledged_writes": counts[Outcome.ACKNOWLEDGED],
+            "refused_writes": counts[Outcome.REFUSED],
+            "in_doubt_writes": counts[Outcome.IN_DOUBT],
+            "in_doubt_present": v.in_doubt_present if v else None,
+            "in_doubt_absent": v.in_doubt_absent if v else None,
+            "refused_present": v.refused_present if v else None,
+            "lost_writes": len(v.lost) if v else None,
+        },
+        "timeline": [
+            {"key": event.key, "title": event.title, "seconds": after(event.at), "note": event.note}
+            for event in result.timeline.moments
+        ],
+        "phases": [
+            {"key": p.key, "title": p.title, "start": after(p.start), "seconds": round(p.length, 3)}
+            for p in result.timeline.phases
+        ],
+        "application": application.to_json(result.app, fault_at) if result.app else None,
+        "copies": [vars(copy) for copy in v.copies] if v else [],
+        "evictions": m.evictions,
+        "placement": m.placement,
+        "lost": [vars(lost) for lost in v.lost] if v else [],
+        "diverged": [vars(write) for write in v.diverged] if v else [],
+        "slow_writes": [
+            {
+                "start": after(slow.start),
+                "end": after(slow.end),
+                "seconds": round(slow.length, 3),
+                "median_ms": round(slow.median * 1000, 2),
+                "normal_ms": round(slow.normal * 1000, 2),
+                "open": slow.open,
+                "meanwhile": slow.meanwhile,
+            }
+            for slow in result.slow_writes
+        ],
+        "advice": [vars(advice) for advice in result.advice],
+        "parameters": m.parameters,
+        "settings": m.settings,
+        "versions": m.versions,
+        "measuring": {
+            "end": m.end,
+            "end_reason": m.end_reason,
+            "latest_heartbeat_seconds": round(m.latest_beat, 4),
+            "stalls": [{"start": after(stall.start), "end": after(stall.end)} for stall in m.stalls],
+            "holes": m.gaps,
+            "fault_ended": m.fault_ended,
+            "still_acting": m.still_acting,
+            "undone": m.undone,
+        },
+    }

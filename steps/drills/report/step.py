@@ -1,0 +1,97 @@
+"""The `drill-report` step, which verifies a drill's writes, writes its report and exits with the verdict."""
+
+from __future__ import annotations
+
+import json
+import os
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from steps.core.declare import artifact, input_file, outputs_folder, parameter, step
+from steps.core.log import log
+from steps.core.report.verdict import ERRORS
+from steps.drills import options
+from steps.drills.measurement import FILE as MEASUREMENT
+from steps.drills.verify import FILE as VERIFICATION
+from steps.drills.verify import write_verification
+
+
+@dataclass(frozen=True)
+class DrillReportOutputs:
+    verdict: str = parameter("Verdict: PASS, FAIL, INVALID or ABORTED.", is_global=True)
+    write_downtime_seconds: float = parameter("Longest time without an acknowledged write, in seconds.", is_global=True)
+    read_downtime_seconds: float | None = parameter(
+        "Longest time without a successful read, in seconds.", is_global=True
+    )
+    app_downtime_seconds: float | None = parameter(
+        "Longest time without a successful response from the application, in seconds. Empty if no application was "
+        "monitored.",
+        is_global=True,
+    )
+    lost_writes: int = parameter("Number of acknowledged writes that are missing.", is_global=True)
+    in_doubt_writes: int = parameter("Number of writes whose outcome the client does not know.", is_global=True)
+    new_primary: str = parameter("Pod name of the new primary.", is_global=True)
+    report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
+    html: Path = artifact("HTML report.", "report.html")
+    json: Path = artifact("JSON report.", "report.json")
+    xml: Path = artifact("JUnit XML report.", "report.xml")
+    verification: Path | None = artifact("Row count of each member and list of missing writes.", VERIFICATION)
+
+
+@step("drill-report")
+@options.keep_ledger
+@input_file("--measurement", MEASUREMENT, "Measurement file written by drill-measure.")
+@input_file(
+    "--verification",
+    VERIFICATION,
+    "Verification file written by drill-verify. If it is missing, this step verifies the writes.",
+    needed=False,
+)
+def drill_report(keep_ledger: bool, measurement: Path, verification: Path | None) -> DrillReportOutputs:
+    """Verify every acknowledged write, determine the verdict, and write the report as HTML, JSON and JUnit XML."""
+    from steps.drills import measurement as measurements
+    from steps.drills.report.result import evaluate
+    from steps.drills.workload import verification as verifications
+
+    folder, measured = outputs_folder(), measurements.load(measurement)
+    if verification is None:
+        # Save the verification result to a file, so that the exit handler can write the report if this step stops.
+        verification = write_verification(measured, folder, keep_ledger=keep_ledger)
+    result = evaluate(measured, verifications.load(verification))
+    outputs = replace(write(result, folder), verification=verification)
+    log(
+        "verdict-reached",
+        verdict=result.verdict.outcome,
+        sentence=result.verdict.sentence,
+        reasons=result.verdict.reasons,
+    )
+    if error := ERRORS.get(result.verdict.outcome):
+        raise error(f"{result.verdict.outcome}: {' '.join(result.verdict.reasons)}", outputs=outputs)
+    return outputs
+
+
+def write(result: object, folder: Path) -> DrillReportOutputs:
+    """Write the three reports into `folder` and return the step's outputs."""
+    from steps.drills.report import junit, page
+    from steps.drills.report.result import Result, to_json
+
+    assert isinstance(result, Result)
+    html, json_path, xml = folder / "report.html", folder / "report.json", folder / "report.xml"
+    html.write_text(page.render(result))
+    json_path.write_text(json.dumps(to_json(result), indent=1) + "\n")
+    xml.write_bytes(junit.to_xml(result))
+    bucket_folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER")
+    return DrillReportOutputs(
+        verdict=result.verdict.outcome.value,
+        write_downtime_seconds=round(result.writes.longest, 3),
+        read_downtime_seconds=round(result.reads.longest, 3) if result.reads else None,
+        app_downtime_seconds=round(result.app.downtime.longest, 3) if result.app else None,
+        lost_writes=result.lost,
+        in_doubt_writes=result.in_doubt,
+        new_primary=result.new_primary,
+        report=f"{bucket_folder}/report.html" if bucket_folder else str(html),
+        html=html,
+        json=json_path,
+        xml=xml,
+        verification=None,
+    )

@@ -1,0 +1,1 @@
+"""One package for each WorkflowTemplate, with its declaration and its steps. No runbook imports another."""

@@ -1,0 +1,34 @@
+"""The archiver's MySQL account, which can read the binary log and the state of the group's members."""
+
+from __future__ import annotations
+
+import hmac
+from typing import Any
+
+from steps.clients.mysql.connection import Credentials, query
+from steps.cluster.operator.accounts import ARCHIVER
+from steps.core.log import log
+
+USER = ARCHIVER
+
+
+def account_for(administrator: Credentials, cluster_uid: str) -> Credentials:
+    """Return the account's credentials. The password is derived from the administrator's, so it needs no Secret."""
+    digest = hmac.digest(administrator.password.encode(), f"{USER} {cluster_uid}".encode(), "sha256")
+    # The prefix "Aa1-" supplies the character classes that `validate_password` requires.
+    return Credentials(USER, f"Aa1-{digest.hex()}", administrator.trust)
+
+
+def create_account(primary: Any, account: Credentials) -> None:
+    """Create the account, or reset its password and privileges."""
+    user, password = account.user, account.password
+    query(primary, "CREATE USER IF NOT EXISTS %s IDENTIFIED BY RANDOM PASSWORD", [user])
+    query(primary, "GRANT REPLICATION SLAVE ON *.* TO %s", [user])
+    for table in ("replication_group_members", "replication_group_member_stats"):
+        query(primary, f"GRANT SELECT ON performance_schema.{table} TO %s", [user])
+    query(
+        primary,
+        "ALTER USER %s IDENTIFIED BY %s PASSWORD EXPIRE NEVER PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY",
+        [user, password],
+    )
+    log("account-created", account=user)

@@ -1,0 +1,157 @@
+"""The `archive-binlogs` step, which runs for as long as its cluster has binlog archiving enabled."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from contextlib import closing, suppress
+from dataclasses import dataclass
+
+import click
+
+from steps.backups.binlogs.lineage import HistoryForked
+from steps.backups.binlogs.members import MemberLog, read_logs
+from steps.backups.encryption import Keyring
+from steps.clients.kube import client
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.kubectl import kubectl
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.cluster_set import read_cluster_set
+from steps.cluster.credentials import root_credentials
+from steps.cluster.policy.declared import may_be_on
+from steps.cluster.restores.state import read_restores
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.cluster.topology import server_addresses
+from steps.core.declare import option, parameter, step, target_options
+from steps.core.errors import Refused, StepError, Temporary
+from steps.core.log import log
+from steps.core.termination import stop_on_sigterm
+from steps.runbooks.archive_binlogs.account import account_for, create_account
+from steps.runbooks.archive_binlogs.archiver import Archiver
+from steps.runbooks.archive_binlogs.bundler import bundling
+from steps.runbooks.archive_binlogs.history import end_history, history_of, open_history
+from steps.runbooks.archive_binlogs.monitor import Monitor
+
+SETUP_RETRY_SECONDS = 2.0
+
+
+@dataclass(frozen=True)
+class ArchiveBinlogsOutputs:
+    transactions: int = parameter("Number of transactions that this run archived.", is_global=True)
+    summary: str = parameter("Reason why the archiver stopped.", is_global=True)
+
+
+@step("archive-binlogs")
+@target_options
+@option(
+    "--max-lag-seconds",
+    type=click.IntRange(1, 3600),
+    default=10,
+    help="Maximum delay in seconds between a commit and its arrival in S3. Lower values create more, smaller objects.",
+)
+def archive_binlogs(namespace: str, cluster: str, max_lag_seconds: int) -> ArchiveBinlogsOutputs:
+    """Copy every transaction of a cluster to S3 for point-in-time recovery.
+
+    Streams from a secondary like a replica, and switches to another member if that secondary fails or lags. Starts a
+    new history if the cluster loses archived transactions or reuses their GTIDs. Stops when the cluster is deleted or
+    its label tiphys.dev/binlogs: "on" is removed.
+    """
+    keyring = Keyring.read(os.environ)
+    kube = client.connect(namespace)
+    terminated = stop_on_sigterm()
+    watch = _ClusterWatch(kube, kube.cluster(cluster), terminated)
+    if not may_be_on(kube, watch.resource, BINLOGS_LABEL):
+        command = kubectl(f"label -n {namespace} innodbcluster {cluster} {BINLOGS_LABEL}=on")
+        raise Refused.because([f"{cluster} has not opted in to a binlog archive; run `{command}`"])
+    transactions, problem = 0, ""
+    with closing(Bucket.from_environment(connections=16)) as bucket, bundling(bucket, namespace, cluster):
+        while not watch.reason_to_end():
+            try:
+                transactions += _archive(kube, bucket, watch, keyring, max_lag_seconds)
+            except Temporary as error:
+                if problem != (problem := str(error)):
+                    log("archiving-interrupted", reason=problem)
+            if not watch.reason_to_end():
+                time.sleep(SETUP_RETRY_SECONDS)
+    # After SIGTERM, fail so that Argo restarts the archiver at once.
+    # After a successful exit, archiving would pause for up to a minute, until the next scheduled run.
+    if terminated():
+        raise Temporary(
+            f"The archiver was stopped after {transactions} transactions. The next archiver will resume from there."
+        )
+    return ArchiveBinlogsOutputs(transactions, watch.reason_to_end())
+
+
+class _ClusterWatch:
+    """Tracks the cluster's state in Kubernetes, and keeps the last known state while the API is unavailable."""
+
+    def __init__(self, kube: Kube, resource: Object, terminated: Callable[[], str]) -> None:
+        self._kube, self.resource, self._terminated = kube, resource, terminated
+        self._addresses: dict[str, str] = {}
+        self._reason = ""
+        self.is_created = False
+
+    def addresses(self) -> dict[str, str]:
+        name, uid = self.resource["metadata"]["name"], self.resource["metadata"]["uid"]
+        with suppress(Temporary):
+            addresses = server_addresses(self._kube.servers(name))
+            current = self._kube.find("innodbclusters", name)
+            if current is None or current["metadata"]["uid"] != uid:
+                self._reason = f"{name} was deleted"
+            elif not may_be_on(self._kube, current, BINLOGS_LABEL):
+                self._reason = f"{name} has opted out"
+            else:
+                self.is_created = bool((current.get("status") or {}).get("createTime"))
+                # Include pods that are being replaced, because they may have transactions that other members purged.
+                expected = (f"{name}-{number}" for number in range(current["spec"].get("instances", 1)))
+                self._addresses = dict.fromkeys(expected, "") | addresses
+        return self._addresses
+
+    def reason_to_end(self) -> str:
+        return self._terminated() or self._reason
+
+
+def _archive(kube: Kube, bucket: Bucket, watch: _ClusterWatch, keyring: Keyring | None, max_lag: float) -> int:
+    """Set up the archiver's account and the binlog history, then start archiving.
+
+    Archiving continues until it is stopped or the setup must be repeated. Returns the number of transactions archived.
+    """
+    addresses = watch.addresses()
+    if watch.reason_to_end():
+        return 0
+    administrator = root_credentials(kube, watch.resource)
+    account = account_for(administrator, watch.resource["metadata"]["uid"])
+    try:
+        logs = [server for server in read_logs(addresses, administrator) if server.online]
+    except StepError as error:
+        if watch.is_created or isinstance(error, Refused):
+            raise
+        # A new server rejects all logins until the operator has created its accounts.
+        raise Temporary(f"the operator has not created the cluster yet: {error}") from error
+    if not logs:
+        raise Temporary("no member is ONLINE; run check-cluster")
+    member = max(logs, key=lambda server: server.primary)
+    with session(member.address, SERVER_PORT, administrator, what=member.pod) as connection:
+        read_cluster_set(connection).require_writable(watch.resource["metadata"]["name"])
+        if not _can_log_in(member, account):
+            create_account(connection, account)
+        restores = [restore.backup for restore in read_restores(connection) if restore.gtids != "not-new"]
+    restored = restores[0].rstrip("/").rpartition("/")[2] if restores else ""
+    history = history_of(watch.resource, member.group, administrator.user)
+    archive = open_history(bucket, history, logs, restored, administrator)
+    monitor = Monitor(watch.addresses, account, member.group)
+    archiver = Archiver(archive, monitor, account, keyring, max_lag)
+    try:
+        archiver.run(lambda: watch.reason_to_end() or monitor.needs_setup)
+    except HistoryForked as error:
+        end_history(archive, str(error), read_logs(watch.addresses(), administrator), administrator)
+    return archiver.transactions
+
+
+def _can_log_in(member: MemberLog, account: Credentials) -> bool:
+    try:
+        return bool(read_logs({member.pod: member.address}, account))
+    except StepError:
+        return False

@@ -1,0 +1,1 @@
+"""Backups with `method=operator`, which the operator writes with MySQL Shell."""

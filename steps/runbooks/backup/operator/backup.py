@@ -1,0 +1,279 @@
+"""Runs an operator backup: creates a MySQLBackup, waits for it, verifies the dump and writes ``tiphys.json``.
+
+All state is in the MySQLBackup object, so a restarted step finds the object of its run and resumes from there.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any
+
+from steps.backups.catalog.listing import OPERATOR_REQUESTS
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.catalog.origin import origin_fields
+from steps.backups.dumping.watchdog import SnapshotLost
+from steps.backups.dumps import mysqlbackup
+from steps.backups.dumps.layout import InvalidDump, backup_prefix, dumps
+from steps.backups.dumps.mysqlbackup import PLURAL, MySQLBackupStatus, secret_name
+from steps.backups.dumps.source_settings import SourceSettings, read_settings
+from steps.clients.kube.client import CLUSTER_LABEL, Kube, Object
+from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.default_encryption import require_default_encryption
+from steps.clients.s3.settings import Settings
+from steps.cluster.operator.accounts import FIXED_NAMES, internal_names, names_in_secrets
+from steps.cluster.topology import Topology
+from steps.core.errors import BadParameters, StepError, Temporary, TimedOut
+from steps.core.log import log
+from steps.runbooks.backup.operator import files as operator_files
+from steps.runbooks.backup.operator import job as operator_job
+from steps.runbooks.backup.operator import manifest as operator_manifest
+from steps.runbooks.backup.operator.job import JobFailed, Timeouts
+from steps.runbooks.backup.operator.locks import protect_members
+from steps.runbooks.backup.operator.manifest import Origin
+
+
+@dataclass(frozen=True)
+class OperatorBackupRequest:
+    """The parameters of an operator backup.
+
+    Attributes:
+        options: Dump options from `mysqlbackup.dump_options`.
+        administrator: The cluster's administrator account, which is excluded from the dump.
+        workflow: Name of the requesting workflow, or empty.
+        source: The primary's settings.
+        cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+    """
+
+    name: str
+    cluster: str
+    options: dict[str, Any]
+    administrator: str
+    workflow: str
+    include: tuple[str, ...] = ()
+    exclude: tuple[str, ...] = ()
+    source: SourceSettings = field(default_factory=SourceSettings)
+    cluster_spec: dict[str, Any] | None = None
+
+
+def back_up_by_operator(
+    kube: Kube,
+    topology: Topology,
+    credentials: Credentials,
+    bucket: Bucket,
+    environment: Mapping[str, str],
+    *,
+    include: Sequence[str],
+    exclude: Sequence[str],
+    parallel: int,
+    cluster_spec: dict[str, Any] | None = None,
+) -> tuple[Manifest, float]:
+    """Run ``backup -p method=operator`` for a cluster with a known topology.
+
+    Raises:
+        BadParameters: The operator does not support the requested options. Nothing was changed.
+        Temporary: The group has no primary.
+    """
+    if environment.get("TIPHYS_BACKUP_KEY"):
+        raise BadParameters(
+            "The Secret tiphys-backup-key enables backup encryption, which the operator does not support. Use "
+            "method=tiphys, or remove the Secret if S3 server-side encryption is sufficient."
+        )
+    settings = mysqlbackup.operator_s3_settings(environment)
+    require_default_encryption(bucket)
+    if "StorageClass" in settings.write:
+        log("s3-settings-ignored", settings=["StorageClass"], meaning="the bucket's defaults apply instead")
+    options = mysqlbackup.dump_options(include, exclude, parallel)
+    if topology.primary is None or not topology.primary.address:
+        raise Temporary(f"{topology.cluster} has no primary: {topology.summary()}. Run check-cluster.")
+    with session(topology.primary.address, SERVER_PORT, credentials, what="the primary") as connection:
+        rows = query(connection, "SELECT event_schema, event_name, status FROM information_schema.events")
+        source = read_settings(connection, names_in_secrets(kube, topology.cluster))
+        # MySQL Shell excludes accounts only by exact name. Quotes keep it from parsing the hyphen in a name.
+        internal = internal_names(connection, source.operator_accounts)
+        options["excludeUsers"] = [f"'{user}'" for user in internal if user not in FIXED_NAMES]
+    events = {(str(schema), str(name)): str(status) for schema, name, status in rows}
+
+    def uuid_of(pod: str) -> str:
+        member = topology.member_in_pod(pod)
+        return member.id if member else ""
+
+    name = f"{topology.cluster}-{datetime.now(UTC):%Y%m%d-%H%M%S}"
+    workflow = environment.get("TIPHYS_WORKFLOW", "")
+    request = OperatorBackupRequest(
+        name,
+        topology.cluster,
+        options,
+        credentials.user,
+        workflow,
+        tuple(include),
+        tuple(exclude),
+        source,
+        cluster_spec,
+    )
+    manifest, seconds = back_up(
+        kube,
+        bucket,
+        settings,
+        request,
+        uuid_of=uuid_of,
+        events=events,
+        parallel=parallel,
+        protection=protect_members(topology, credentials, source.operator_accounts),
+    )
+    if manifest.keyless:
+        log(
+            "keyless-tables-found",
+            tables=manifest.keyless,
+            meaning="Group Replication will reject the rows of these tables during a restore",
+        )
+    return manifest, seconds
+
+
+def back_up(
+    kube: Kube,
+    bucket: Bucket,
+    settings: Settings,
+    wanted: OperatorBackupRequest,
+    *,
+    uuid_of: Callable[[str], str],
+    events: Mapping[tuple[str, str], str] | None = None,
+    parallel: int,
+    patience: Timeouts | None = None,
+    protection: AbstractContextManager[Callable[[], None]] | None = None,
+) -> tuple[Manifest, float]:
+    """Back up a cluster through the operator. Return the manifest and the duration in seconds.
+
+    Args:
+        settings: Settings for `bucket`, including the access key that is passed to the operator.
+        uuid_of: Returns the server UUID for a pod name, or an empty string if it is unknown.
+        events: Status of each event on the primary, by (schema, name).
+        protection: The result of `protect_members`, which is active while the Job runs.
+
+    Raises:
+        StepError: The operator reported a failure, or the dump is damaged. A finished dump is kept.
+        TimedOut: The backup did not start, or it stalled.
+        SnapshotLost: The dump blocked a member. Its MySQLBackup and its files are deleted.
+    """
+    started = time.monotonic()
+    patience = patience or Timeouts()
+    with ExitStack() as stack:
+        check = stack.enter_context(protection or nullcontext(lambda: None))
+        obj = _find_own(kube, wanted) or _create(kube, bucket, settings, wanted)
+        name = str(obj["metadata"]["name"])
+        _create_s3_secret(kube, obj, settings)
+        # Write a marker object, so that prune-backups can delete the dump if this step is killed and never resumed.
+        bucket.put(f"{OPERATOR_REQUESTS}/{name}", dumps(origin_fields(kube.namespace)))
+        protected = stack.pop_all()
+    try:
+        with protected:
+            pod = operator_job.wait_for_completion(kube, bucket, name, patience, check).pod
+        server = uuid_of(pod) if pod else ""
+        origin = Origin(
+            wanted.cluster,
+            kube.namespace,
+            pod,
+            server,
+            events or {},
+            wanted.include,
+            wanted.exclude,
+            wanted.source,
+            wanted.cluster_spec,
+        )
+        manifest = _read_manifest(bucket, name) or _write_manifest(bucket, name, origin, parallel)
+    except SnapshotLost:
+        operator_job.delete_mysqlbackup(kube, name, patience)
+        # Delete even a finished dump, because it may have lost its lock before the end.
+        operator_files.remove_files(bucket, name)
+        bucket.delete(f"{OPERATOR_REQUESTS}/{name}")
+        raise
+    except TimedOut as error:
+        operator_job.delete_mysqlbackup(kube, name, patience)
+        raise TimedOut(f"{error} {operator_files.remove_unfinished(bucket, name)}") from None
+    except JobFailed as error:
+        operator_job.suspend_job(kube, name)
+        raise JobFailed(f"{error} {operator_files.remove_unfinished(bucket, name)}") from None
+    finally:
+        _delete(kube, "secrets", secret_name(name))
+    bucket.delete(f"{OPERATOR_REQUESTS}/{name}")
+    # Delete the MySQLBackup, because finished Jobs would otherwise accumulate with every nightly backup.
+    _delete(kube, PLURAL, name)
+    return manifest, time.monotonic() - started
+
+
+def _find_own(kube: Kube, request: OperatorBackupRequest) -> Object | None:
+    """Return the MySQLBackup that an earlier attempt of this run created, or None if it is missing or has failed.
+
+    A failed MySQLBackup is still returned if its Job will be retried.
+    """
+    for obj in kube.all(PLURAL, f"{CLUSTER_LABEL}={request.cluster},app.kubernetes.io/managed-by=tiphys"):
+        meta = obj["metadata"]
+        own = request.workflow and (meta.get("annotations") or {}).get(mysqlbackup.WORKFLOW) == request.workflow
+        status = MySQLBackupStatus.of(obj).status
+        alive = status != "Error" or operator_job.will_retry(kube, str(meta["name"]))
+        if own and alive and not meta.get("deletionTimestamp"):
+            log("mysqlbackup-found", name=meta["name"], status=status)
+            return obj
+        if status in ("Completed", "Error"):
+            # A failed or stopped run left this MySQLBackup behind. Suspend its Job and delete its S3 credentials.
+            log(
+                "mysqlbackup-abandoned",
+                name=meta["name"],
+                status=status,
+                next=f"kubectl delete mbk {meta['name']}",
+            )
+            operator_job.suspend_job(kube, str(meta["name"]))
+            _delete(kube, "secrets", secret_name(str(meta["name"])))
+    return None
+
+
+def _create(kube: Kube, bucket: Bucket, settings: Settings, request: OperatorBackupRequest) -> Object:
+    if bucket.keys(backup_prefix(request.name)):
+        raise StepError(f"Another backup named {request.name} was started in the same second. Try again.")
+    obj = mysqlbackup.new_mysqlbackup(
+        request.name, request.cluster, settings, request.options, request.workflow, request.administrator
+    )
+    created = kube.create(PLURAL, obj)
+    log("mysqlbackup-created", name=request.name, options=request.options)
+    return created
+
+
+def _create_s3_secret(kube: Kube, obj: Object, settings: Settings) -> None:
+    """Create the Secret that the Job mounts. The MySQLBackup owns it, so they are deleted together."""
+    if MySQLBackupStatus.of(obj).status != "Completed":
+        with suppress(Conflict):
+            kube.create("secrets", mysqlbackup.new_s3_secret(obj, settings))
+
+
+def _read_manifest(bucket: Bucket, name: str) -> Manifest | None:
+    """Return the backup's manifest if an interrupted attempt already wrote it, otherwise None."""
+    try:
+        return Manifest.parse(bucket.get(backup_prefix(name) + MANIFEST))
+    except ObjectNotFound:
+        return None
+
+
+def _write_manifest(bucket: Bucket, name: str, origin: Origin, parallel: int) -> Manifest:
+    """Verify the dump and write its manifest.
+
+    Raises:
+        InvalidDump: The dump is invalid. The message gives the reason and the location of the files, which are kept.
+        Temporary: S3 is unavailable.
+    """
+    try:
+        return operator_manifest.write_manifest(bucket, name, origin, parallel=parallel)
+    except Temporary:
+        raise
+    except StepError as error:
+        next_step = f"The MySQLBackup was also kept. Delete it with `kubectl delete mbk {name}`."
+        raise InvalidDump(f"{error} {operator_files.leave_finished(bucket, name)} {next_step}") from error
+
+
+def _delete(kube: Kube, resource: str, name: str) -> None:
+    with suppress(NotFound):
+        kube.delete(resource, name)

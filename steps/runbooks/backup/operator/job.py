@@ -1,0 +1,172 @@
+"""Waits for the operator's dump Job to finish, allowing one retry if the first attempt fails.
+
+The Job has the same name as its MySQLBackup and no `backoffLimit`, so Kubernetes starts up to six more pods, the first
+after 10 s (`backup_objects.py` in operator 9.1.0-2.2.2; `job_controller.go` in Kubernetes).
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from steps.backups.dumps.mysqlbackup import PLURAL, MySQLBackupStatus
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.errors import NotFound
+from steps.clients.s3.bucket import Bucket
+from steps.core import polling
+from steps.core.errors import StepError, TimedOut
+from steps.core.log import log
+from steps.runbooks.backup.operator.files import bytes_written, is_finished, remove_files
+
+POD_EXIT_SECONDS = 8.0
+"""Timeout for a pod to exit after it reports a failure. It is shorter than the Job's 10 s retry delay."""
+
+
+@dataclass(frozen=True)
+class Timeouts:
+    """Timeouts and polling intervals for an operator backup, in seconds.
+
+    Attributes:
+        start: Timeout for the Job to report that it is running, including scheduling and the image pull.
+        again: Timeout for the second attempt to start after the first one failed.
+        stall: Maximum time without new data in the bucket.
+        look: Interval between reads of the MySQLBackup.
+        progress: Interval between size checks of the dump, each of which is logged.
+        end: Timeout for the Job's pods to disappear after the MySQLBackup is deleted.
+    """
+
+    start: float = 300.0
+    again: float = field(default=60.0, kw_only=True)
+    stall: float = 900.0
+    look: float = 1.0
+    progress: float = 5.0
+    end: float = 90.0
+
+
+class JobFailed(StepError):
+    """The operator's backup Job failed."""
+
+
+def wait_for_completion(
+    kube: Kube, bucket: Bucket, name: str, patience: Timeouts, check: Callable[[], None] = lambda: None
+) -> MySQLBackupStatus:
+    """Wait until a MySQLBackup is Completed, measuring progress by the size of the dump in the bucket.
+
+    Args:
+        check: Called after each read of the status. It raises an error to end the wait.
+
+    Raises:
+        JobFailed: The MySQLBackup failed permanently or was deleted.
+        TimedOut: The backup did not start, or it stalled.
+    """
+    started = last_progress = last_measured = polling.now()
+    written, status, retry = 0, None, _JobRetry(kube, bucket, name, patience.again)
+    for _ in polling.poll(math.inf, interval=patience.look):
+        try:
+            current = MySQLBackupStatus.of(kube.get(PLURAL, name))
+        except NotFound:
+            raise JobFailed(f"MySQLBackup {name} was deleted while it was running.") from None
+        check()
+        now = polling.now()
+        if current.status != status:
+            log("mysqlbackup-changed", name=name, status=current.status or "not started", source=current.source)
+            status, last_progress = current.status, now
+        if current.status == "Completed":
+            if current.output != name:
+                raise JobFailed(
+                    f"MySQLBackup {name} wrote to {current.output!r}, expected {name!r}. This operator version may not "
+                    "be supported."
+                )
+            return current
+        if current.status == "Error" and not retry.is_expected(current):
+            raise JobFailed(
+                f"The operator's backup failed: {current.reason}. See `kubectl -n {kube.namespace} describe mbk "
+                f"{name}` and `kubectl -n {kube.namespace} logs -l job-name={name}`, or use method=tiphys."
+            )
+        if now - last_measured >= patience.progress:
+            last_measured = now
+            if (size := bytes_written(bucket, name)) != written:
+                written, last_progress = size, now
+            rate = written / max(now - started, 1e-6)
+            log("progress-reported", what=f"operator backup {name}", done=written, unit="bytes", rate=round(rate, 1))
+        if not current.status and now - started > patience.start:
+            raise TimedOut(
+                f"The operator did not start MySQLBackup {name} within {patience.start:.0f} s, so it was deleted. "
+                "Check that the operator is running and watches this namespace, and that the Job's pod can start "
+                "(`kubectl get events`)."
+            )
+        if current.status and now - last_progress > patience.stall:
+            raise TimedOut(
+                f"MySQLBackup {name} wrote nothing for {patience.stall:.0f} s ({written} bytes so far), so it was "
+                "deleted. Check the Job's log, and that the source server is responding."
+            )
+    raise AssertionError("unreachable: the polling loop has no deadline")
+
+
+class _JobRetry:
+    """Tracks whether the operator's Job may still succeed after its first attempt failed."""
+
+    def __init__(self, kube: Kube, bucket: Bucket, name: str, seconds: float) -> None:
+        self._kube, self._bucket, self._name, self._seconds = kube, bucket, name, seconds
+        self._first_failure: MySQLBackupStatus | None = None
+        self._deadline = 0.0
+
+    def is_expected(self, failed: MySQLBackupStatus) -> bool:
+        """Return whether to keep waiting for a retry of a MySQLBackup whose status is Error."""
+        if self._first_failure is None:
+            if is_finished(self._bucket, self._name) or not will_retry(self._kube, self._name):
+                return False
+            self._first_failure, self._deadline = failed, polling.now() + self._seconds
+            # Delete the failed attempt's files, because MySQL Shell refuses to dump into a non-empty folder.
+            removed = remove_files(self._bucket, self._name)
+            log("operator-retry-awaited", backup=self._name, because=failed.reason, files_removed=removed)
+        same_attempt = failed.begun == self._first_failure.begun
+        return same_attempt and polling.now() < self._deadline and will_retry(self._kube, self._name)
+
+
+def will_retry(kube: Kube, name: str) -> bool:
+    """Return whether Kubernetes will start another pod for a MySQLBackup's Job after a failure."""
+    job = kube.find("jobs", name)
+    if job is None or job["spec"].get("suspend"):
+        return False
+    conditions = (job.get("status") or {}).get("conditions") or []
+    return not any(
+        condition["type"] in ("Complete", "Failed") and condition["status"] == "True" for condition in conditions
+    )
+
+
+def suspend_job(kube: Kube, name: str) -> None:
+    """Suspend the Job of a failed MySQLBackup, because a retry pod would wait forever for the deleted S3 Secret.
+
+    The Job and the logs of its failed pods remain until the MySQLBackup is deleted.
+    """
+    # Wait for the failed pod to exit first. Suspending a Job deletes its running pods, and their logs are lost.
+    for _ in polling.poll(POD_EXIT_SECONDS, interval=0.2):
+        if not any(_is_running(pod) for pod in kube.all("pods", f"job-name={name}")):
+            break
+    if will_retry(kube, name):
+        with suppress(NotFound):
+            kube.patch("jobs", name, {"spec": {"suspend": True}})
+            log("job-suspended", job=name, next=f"kubectl delete mbk {name}")
+
+
+def _is_running(pod: Object) -> bool:
+    return (pod.get("status") or {}).get("phase") == "Running"
+
+
+def delete_mysqlbackup(kube: Kube, name: str, patience: Timeouts) -> None:
+    """Delete a MySQLBackup and wait for its Job's pods to disappear, because they can write until then."""
+    with suppress(NotFound):
+        kube.delete(PLURAL, name)
+    for _ in polling.poll(patience.end, interval=patience.look):
+        if not (pods := kube.all("pods", f"job-name={name}")):
+            return
+    names = [pod["metadata"]["name"] for pod in pods]
+    log(
+        "job-still-running",
+        pods=names,
+        after_seconds=patience.end,
+        meaning="the Job may write more files; run prune-backups later",
+    )

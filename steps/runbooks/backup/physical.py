@@ -1,0 +1,227 @@
+"""Writes a physical backup: one thread records the clone, while the calling thread monitors the donor."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from importlib.metadata import version
+from typing import Any
+
+from steps.backups.catalog.listing import OPERATOR_REQUESTS
+from steps.backups.catalog.manifest import PHYSICAL, Manifest
+from steps.backups.catalog.origin import origin_fields
+from steps.backups.dumping.dump import check_objects
+from steps.backups.dumping.writer import BackupWriter
+from steps.backups.dumps import layout
+from steps.backups.dumps.source_settings import SourceSettings, read_settings
+from steps.backups.encryption import SECRET, Cipher, Keyring
+from steps.backups.physical import donor_session
+from steps.backups.physical.monitor import TOO_MANY_CLONES, Monitor, check_donor, count_encrypted
+from steps.backups.physical.protocol import CloneError, Stage
+from steps.backups.physical.recorder import Recorder
+from steps.backups.physical.stored import PARAMETERS, Recording, RootAccount
+from steps.clients.kube.installation import installation_id
+from steps.clients.mysql.connection import NO_CLIENT_LIMITS, SERVER_PORT, Credentials, query, session
+from steps.clients.s3.bucket import Bucket, ObjectExists
+from steps.core import polling
+from steps.core.errors import Refused, StepError, Temporary
+from steps.core.log import Progress, log
+from steps.core.rate_limit import RateLimiter
+
+CHECK_SECONDS = 1.0
+_DENIED = 1227
+_IDENTITY = "SELECT @@server_uuid, @@version, CURRENT_USER()"
+_REDO_REMEDY = "if the server crashed, delete #ib_archive/log_group_* from its data directory while no clone runs"
+"""MySQL deletes archived redo when a clone ends, but not after a crash of the server (seen with 9.7.4)."""
+
+
+@dataclass(frozen=True)
+class PhysicalOptions:
+    """The name and source of a physical backup.
+
+    Attributes:
+        pod: Pod of the donor.
+        address: Address of the donor.
+        rate_limit: Maximum MB per second while the files are copied, or 0 for no limit.
+        settings: The primary's settings, or None to record those of the donor.
+        cluster_spec: The InnoDBCluster to store in the manifest, without secrets.
+        enabled_events: Scheduled events that are enabled on the primary. They are recorded separately, because a
+            secondary's data files do not show which events are enabled.
+    """
+
+    name: str
+    cluster: str
+    namespace: str
+    pod: str
+    address: str
+    keyring: Keyring
+    connections: int = 4
+    rate_limit: float = 0
+    settings: SourceSettings | None = None
+    cluster_spec: dict[str, Any] | None = None
+    enabled_events: frozenset[tuple[str, str]] = frozenset()
+
+
+def require_key(keyring: Keyring | None, namespace: str) -> Keyring:
+    """Return the keyring. Raise Refused if there is none."""
+    if keyring is None:
+        raise Refused(
+            "A physical backup is always encrypted, because it contains password hashes and tablespace keys, but no "
+            f"key is configured. Create one: kubectl -n {namespace} create secret generic {SECRET} "
+            '--from-literal=key="$(openssl rand -base64 32)" . Keep a copy outside Kubernetes, because no backup can '
+            "be restored without it. Dumps will also be encrypted from then on."
+        )
+    return keyring
+
+
+def write_physical_backup(bucket: Bucket, credentials: Credentials, options: PhysicalOptions) -> Manifest:
+    """Store a clone of the donor as a backup, and return the backup's manifest.
+
+    After a failure, the clone session on the donor is ended first, and then the uploaded files are deleted.
+
+    Raises:
+        Refused: The server cannot be cloned, or the copy would be incomplete.
+        Temporary: The donor or the bucket is unavailable or too slow.
+        StepError: Another server needs the donor.
+    """
+    prefix, cipher = layout.backup_prefix(options.name), Cipher.new(options.keyring, options.name)
+    writer = BackupWriter(bucket, prefix, lambda rows: None, cipher)
+    taken = f"Another backup named {options.name} was started in the same second. Try again."
+    with _dial(credentials, options) as connection:
+        check_donor(connection, options.pod)
+        ((server, server_version, account),) = query(connection, _IDENTITY)
+        settings = options.settings or read_settings(connection)
+        before = _gtid_executed(connection)
+    begin = datetime.now(UTC)
+    if bucket.keys(prefix):
+        raise Temporary(taken)
+    try:
+        writer.claim(PARAMETERS)
+    except ObjectExists as error:
+        raise Temporary(taken) from error
+    try:
+        # A dump from another namespace may have reserved the same backup name with a different placeholder file.
+        # To detect such a name collision, check that this backup's placeholder is the only file in the folder.
+        if len(bucket.keys(prefix)) > 1:
+            raise Temporary(taken)
+        writer.mark(f"{OPERATOR_REQUESTS}/{options.name}", layout.dumps(origin_fields(options.namespace)))
+        recording = _record(writer, credentials, options)
+        with _dial(credentials, options) as connection:
+            after, end = _gtid_executed(connection), datetime.now(UTC)
+            check_donor(connection, options.pod)
+            encrypted = count_encrypted(connection)
+        root = RootAccount(credentials.user, account.rpartition("@")[2], credentials.password)
+        manifest = Manifest(
+            name=options.name,
+            cluster=options.cluster,
+            namespace=options.namespace,
+            server=server,
+            pod=options.pod,
+            server_version=server_version,
+            gtid_executed=before,
+            begin=begin.isoformat(timespec="seconds"),
+            end=end.isoformat(timespec="seconds"),
+            tables={},
+            files=dict(writer.files),
+            method=PHYSICAL,
+            encryption=cipher.description,
+            program=f"tiphys {version('tiphys')}",
+            settings=settings,
+            cluster_spec=options.cluster_spec,
+            gtid_after=after,
+            physical=replace(recording, encrypted_tablespaces=encrypted, credentials=root.seal(cipher)).to_json()
+            | {"enabledEvents": sorted(options.enabled_events)},
+            owner=installation_id(),
+        )
+        check_objects(bucket, prefix, manifest)
+        writer.end(manifest)
+    except BaseException:
+        log("backup-aborted", backup=options.name)
+        writer.give_up()
+        raise
+    writer.unmark()
+    return manifest
+
+
+@contextmanager
+def _dial(credentials: Credentials, options: PhysicalOptions) -> Iterator[Any]:
+    with session(options.address, SERVER_PORT, credentials, what=options.pod, timeout=30) as connection:
+        query(connection, f"SET SESSION {NO_CLIENT_LIMITS}, net_write_timeout = 60")
+        yield connection
+
+
+def _gtid_executed(connection: Any) -> str:
+    return str(query(connection, "SELECT @@global.gtid_executed")[0][0]).replace("\n", "")
+
+
+def _record(writer: BackupWriter, credentials: Credentials, options: PhysicalOptions) -> Recording:
+    bar, lock = Progress(f"backup {options.name}", 0, "bytes"), threading.Lock()
+    limiter = RateLimiter(options.rate_limit * 1e6)
+
+    def advance(stage: int, size: int) -> None:
+        with lock:
+            bar.total = max(1, sum(state.estimate for state in recorder.stages.copy().values()))
+            bar.advance(size)
+        # Throttle only the file copy. In later stages the donor archives redo and delays DDL, so speed matters.
+        if stage == Stage.FILE_COPY:
+            limiter.acquire(size)
+
+    @contextmanager
+    def dial_helper() -> Iterator[Any]:
+        with _dial(credentials, options) as connection:
+            donor_session.mark_helper(connection)
+            yield connection
+
+    recorder = Recorder(dial_helper, writer, options.connections, advance)
+    try:
+        with _dial(credentials, options) as control, _dial(credentials, options) as main, ThreadPoolExecutor(1) as pool:
+            query(control, f"SET SESSION wait_timeout = {donor_session.MONITOR_TIMEOUT_SECONDS}")
+            donor_session.take_lock(control, donor_session.MONITOR_LOCK, options.pod)
+            if abandoned := donor_session.holder(control, donor_session.CLONE_LOCK):
+                donor_session.end_session(control, abandoned, options.pod)
+            donor_session.take_lock(main, donor_session.CLONE_LOCK, options.pod)
+            monitor, session_id = Monitor(control, recorder, options.pod), int(main.connection_id)
+            running = pool.submit(recorder.run, main)
+            try:
+                while wait([running], CHECK_SECONDS).not_done and not recorder.failure:
+                    monitor.check(polling.now())
+                if recorder.failure:
+                    raise recorder.failure
+                recording = running.result()
+            except BaseException as error:
+                recorder.abort(error)
+                if not _release_donor(credentials, options, session_id) and Stage.PAGE_COPY in recorder.stages:
+                    log("archived-redo-may-remain", server=options.pod, remedy=_REDO_REMEDY)
+                raise
+    except CloneError as error:
+        raise _explain(error, options.pod, credentials.user) from error
+    except OSError as error:
+        raise Temporary(f"The connection to {options.pod} was lost during the backup: {error}") from error
+    bar.finish()
+    return recording
+
+
+def _release_donor(credentials: Credentials, options: PhysicalOptions, session_id: int) -> bool:
+    """Kill the clone session on the donor. Return False if the donor could not be reached.
+
+    This opens a new connection, because the monitoring session may have been interrupted.
+    """
+    try:
+        with _dial(credentials, options) as connection:
+            donor_session.end_session(connection, session_id, options.pod)
+    except StepError as error:
+        log("clone-session-not-ended", server=options.pod, session=session_id, why=str(error))
+        return False
+    return True
+
+
+def _explain(error: CloneError, pod: str, user: str) -> StepError:
+    if error.number == TOO_MANY_CLONES:
+        return Temporary(f"Another server is cloning {pod}. Run the backup again when all members are ONLINE.")
+    if error.number == _DENIED:
+        return Refused(f"{pod} refused the clone: {error}. Grant BACKUP_ADMIN to {user!r}, or use method=tiphys.")
+    return Temporary(f"{pod} ended the clone: {error}. See its error log for the cause.")

@@ -1,0 +1,1 @@
+"""The scheduled health check of all clusters in a namespace."""

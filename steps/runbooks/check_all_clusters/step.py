@@ -1,0 +1,68 @@
+"""The check-all-clusters step, which checks every cluster of a namespace, and the triggers."""
+
+from __future__ import annotations
+
+import os
+import time
+
+from steps.backups.status.backups import BackupStatus, backup_status, read_backups
+from steps.backups.status.max_age import read_backup_limit
+from steps.clients.kube import client
+from steps.clients.kube.pods import name_of
+from steps.cluster.health.declared import judge_missing
+from steps.cluster.health.finding import CRITICAL
+from steps.cluster.policy.declared import read_declarations
+from steps.cluster.spec.innodbcluster import SCRATCH_LABEL
+from steps.core import polling
+from steps.core.declare import option, step
+from steps.core.errors import Refused, StepError
+from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME
+from steps.runs.incidents.new_primary import notice_new_primary
+from steps.runs.inspection import triggers
+from steps.runs.inspection.examine import examine
+from steps.runs.inspection.outputs import NEVER, CheckClusterOutputs, log_finding, log_findings, write_reports
+
+
+@step("check-all-clusters")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace whose clusters are checked.")
+def check_all_clusters(namespace: str) -> CheckClusterOutputs:
+    """Check the health of every InnoDBCluster in the namespace. The scheduled check runs this step.
+
+    It exits with code 31 if any cluster has a critical finding, if a cluster is declared in the ConfigMap
+    tiphys-clusters but does not exist, or if a test event does not reach the Sensors. For a cluster labelled
+    tiphys.dev/incidents: "on", it records the primary and starts an incident report if the primary has changed
+    unexpectedly. It changes nothing else.
+    """
+    started = polling.now()
+    kube = client.connect(namespace)
+    listed_at = int(time.time())
+    declarations, existing = read_declarations(kube), kube.all("innodbclusters")
+    resources = [declarations.apply(item) for item in existing if not item["metadata"].get("deletionTimestamp")]
+    # Skip the scratch clusters of backup verifications, which exist for only a few minutes.
+    by_name = {name_of(item): item for item in resources if SCRATCH_LABEL not in (item["metadata"].get("labels") or {})}
+    if not by_name:
+        log("clusters-not-found", namespace=namespace)
+    backups = read_backups(resources)
+    missing = [*judge_missing(declarations, existing), *triggers.check(kube, os.environ.get("TIPHYS_WORKFLOW", ""))]
+    for name, finding in missing:
+        log_finding(name, finding)
+    checked, refusals, errors, unchecked = [], list[str](), list[StepError](), dict[str, BackupStatus]()
+    for name, resource in by_name.items():
+        try:
+            checked.append(log_findings(examine(kube, name, backups)))
+            notice_new_primary(kube, checked[-1].inspection.facts.topology)
+        except StepError as error:  # An error such as a missing Secret must not prevent checking the other clusters.
+            log("warning-given", message=f"{name} was not checked: {error}")
+            unchecked[name] = backup_status(resource, backups, read_backup_limit(kube))
+            if isinstance(error, Refused):
+                refusals.append(str(error))
+            else:
+                errors.append(error)
+    outputs = write_reports(checked, NEVER if errors else CRITICAL, False, missing, unchecked, listed_at, started)
+    if errors:
+        errors[0].outputs = outputs
+        raise errors[0]
+    if refusals:
+        raise Refused(" ".join(refusals), outputs)
+    return outputs

@@ -1,0 +1,1 @@
+"""The check-cluster runbook, which reports a cluster's problems and what to do about them."""

@@ -1,0 +1,18 @@
+"""The declaration of `deploy-cluster`."""
+
+from steps.core.runbook import Declaration, Disruption
+
+RUNBOOK = Declaration(
+    name="deploy-cluster",
+    changes=("size", "version", "settings"),
+    disruptions={"deploy-cluster": Disruption.CREATE},
+    # `mycnf` could disable authentication, and the labels control drills, approvals and backups.
+    webhook=("cluster", "servers", "routers", "version", "storage", "timeout-seconds"),
+)
+
+STEPS = {
+    "deploy-cluster": (
+        "steps.runbooks.deploy_cluster.step:deploy_cluster",
+        "Create a cluster, or update an existing one.",
+    ),
+}

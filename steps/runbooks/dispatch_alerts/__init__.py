@@ -1,0 +1,1 @@
+"""Starts runbooks for the firing alerts of Alertmanager or Grafana."""

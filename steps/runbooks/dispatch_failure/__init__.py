@@ -1,0 +1,1 @@
+"""Starts an incident report for a failed server."""

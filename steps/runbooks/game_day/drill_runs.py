@@ -1,0 +1,84 @@
+"""Creates the Workflows of a game day's drills. A restarted step finds them by name instead of recreating them."""
+
+from __future__ import annotations
+
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.workflows import instance_labels, is_over, phase_of
+from steps.core.errors import Refused
+from steps.core.log import log
+from steps.drills.stop_drills import LABEL, OWNER_UID
+from steps.runbooks.game_day.plan import Entry, child_name
+from steps.runbooks.game_day.state import State
+
+TTL = {"secondsAfterSuccess": 7 * 86400, "secondsAfterFailure": 30 * 86400}
+
+
+def manifest(state: State, uid: str, number: int, entry: Entry, parent: Object | None = None) -> Object:
+    """Return the Workflow manifest of a drill.
+
+    The manifest has no owner reference, because deleting the game day would then delete the drill during a fault and
+    skip its exit handler. `set_owner` adds the reference after the drill has finished.
+
+    Args:
+        uid: UID of the game day's Workflow.
+        number: Position of the drill in the game day, starting at 1.
+        parent: The game day's Workflow. The drill is assigned to the same Argo controller.
+    """
+    parameters = {**entry.given, "cluster": state.cluster}
+    if entry.template == "failover-drill":
+        parameters["fault"] = entry.fault
+    labels = {
+        "app.kubernetes.io/part-of": "tiphys",
+        "tiphys.dev/trigger": "game-day",
+        "tiphys.dev/cluster": state.cluster,
+        "tiphys.dev/template": entry.template,
+        LABEL: state.game_day,
+        **instance_labels(parent),
+    }
+    return {
+        "apiVersion": "argoproj.io/v1alpha1",
+        "kind": "Workflow",
+        "metadata": {
+            "name": child_name(state.game_day, number, entry.fault),
+            "labels": labels,
+            "annotations": {OWNER_UID: uid},
+        },
+        "spec": {
+            "workflowTemplateRef": {"name": entry.template},
+            "arguments": {"parameters": [{"name": key, "value": value} for key, value in sorted(parameters.items())]},
+            "ttlStrategy": dict(TTL),
+        },
+    }
+
+
+def start(kube: Kube, workflow: Object) -> Object:
+    """Create a drill's Workflow, or return the one from an earlier attempt. Raise Refused if the name is taken."""
+    name = str(workflow["metadata"]["name"])
+    try:
+        created = kube.create("workflows", workflow)
+        log("drill-started", run=name)
+        return created
+    except Conflict:
+        existing = kube.get("workflows", name)
+    metadata = existing["metadata"]
+    if (metadata.get("annotations") or {}).get(OWNER_UID) != workflow["metadata"]["annotations"][OWNER_UID]:
+        raise Refused(
+            f"A run named {name} already exists and does not belong to this game day. Delete it, or use a different "
+            "name for the game day."
+        )
+    log("drill-found", run=name, phase=phase_of(existing))
+    return existing
+
+
+def set_owner(kube: Kube, parent: Object, child: Object) -> None:
+    """Make the game day the owner of a finished drill's Workflow, so that they are deleted together."""
+    if not is_over(child):
+        return
+    metadata = parent["metadata"]
+    owner = {key: parent[key] for key in ("apiVersion", "kind")} | {"name": metadata["name"], "uid": metadata["uid"]}
+    if not child["metadata"].get("ownerReferences"):
+        try:
+            kube.patch("workflows", str(child["metadata"]["name"]), {"metadata": {"ownerReferences": [owner]}})
+        except NotFound:
+            return

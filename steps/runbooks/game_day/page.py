@@ -1,0 +1,137 @@
+"""Builds the HTML report of a game day."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass
+from importlib.metadata import version
+from pathlib import Path
+from typing import Any
+
+from steps.core.report import page
+from steps.core.report.page import Tile
+from steps.core.report.verdict import MARKS, Outcome, count, seconds
+from steps.drills.report.page import NARROW, WIDE
+from steps.runbooks.game_day.history import BASELINE_RUNS, MIN_RUNS
+from steps.runbooks.game_day.result import NOT_RUN, Drill, Result, Trend
+from steps.runbooks.game_day.trends import chart
+
+FOLDER = "drills"
+"""Folder for the drills' HTML reports, relative to the game day's report."""
+
+
+@dataclass(frozen=True)
+class TrendView:
+    """The summary and charts of a drill's downtime trend, for the HTML template."""
+
+    label: str
+    summary: str
+    tone: str
+    wide: Any
+    narrow: Any
+
+
+def page_name(drill: Drill) -> str:
+    """Return the path of a drill's HTML report, relative to the game day's report."""
+    return f"{FOLDER}/{drill.number:02d}-{drill.entry.fault}.html"
+
+
+def render(result: Result, pages: frozenset[int]) -> str:
+    """Render the report as HTML. `pages` contains the numbers of the drills that have their own HTML report."""
+    return page.render(Path(__file__).with_name("report.html.j2"), context(result, pages))
+
+
+def context(result: Result, pages: frozenset[int]) -> dict[str, Any]:
+    return {
+        "result": result,
+        "state": result.state,
+        "verdict": result.outcome.value,
+        "sentence": result.sentence,
+        "program": version("tiphys"),
+        "mark": MARKS[result.outcome],
+        "marks": {**MARKS, NOT_RUN: "–"},
+        "tiles": tiles(result),
+        "links": {drill.number: page_name(drill) for drill in result.drills if drill.number in pages},
+        "trends": [trend_view(trend) for trend in result.trends],
+        "given": sum(line.given for drill in result.drills for line in drill.lines),
+        "of": sum(line.of for drill in result.drills for line in drill.lines),
+        "looks": sorted(result.state.looks.items()),
+        "seconds": seconds,
+        "baseline": BASELINE_RUNS,
+        "fewest": MIN_RUNS,
+    }
+
+
+def tiles(result: Result) -> list[Tile]:
+    """Return the key figures shown at the top of the report."""
+    drills, criteria = result.drills, result.criteria
+    passed = sum(drill.verdict == Outcome.PASS for drill in drills)
+    downtimes = [
+        (float(drill.numbers["write_downtime_seconds"]), drill)
+        for drill in drills
+        if drill.numbers.get("write_downtime_seconds") is not None
+    ]
+    longest = max(downtimes, key=lambda entry: entry[0], default=None)
+    lost = [drill.numbers.get("lost_writes") for drill in drills]
+    lost_counts = [int(lost_count) for lost_count in lost if lost_count is not None]
+    steady = [check for check in result.state.looks.values() if check.steady]
+    regressed = [drill for drill in drills if drill.comparison.regressed]
+    compared = [drill for drill in drills if drill.comparison.limit is not None]
+    note = f"minimum {criteria.min_score}" if criteria.min_score else "of 100 points"
+    missing_checks = len(drills) + 1 - len(result.state.looks)
+    return [
+        Tile("Score", str(result.score), note, "good" if result.score == 100 else "bad" if result.score < 50 else ""),
+        Tile(
+            "Drills passed", f"{passed} of {len(drills)}", _verdicts(drills), "good" if passed == len(drills) else "bad"
+        ),
+        Tile(
+            "Longest write downtime",
+            seconds(longest[0]) if longest else "?",
+            f"in drill {longest[1].number}: {longest[1].entry.fault}" if longest else "nothing was measured",
+        ),
+        Tile(
+            "Lost writes",
+            str(sum(lost_counts)) if lost_counts else "?",
+            "in all drills"
+            if len(lost_counts) == len(drills)
+            else f"{len(drills) - len(lost_counts)} drills were not verified",
+            "bad" if sum(lost_counts) else "good" if lost_counts and len(lost_counts) == len(drills) else "",
+        ),
+        Tile(
+            "Steady-state checks",
+            f"{len(steady)} of {len(drills) + 1}",
+            f"{missing_checks} not run" if missing_checks else "before, between and after the drills",
+            "good" if len(steady) == len(drills) + 1 else "bad",
+        ),
+        Tile(
+            "Regressions",
+            str(len(regressed)) if compared else "?",
+            f"of {len(compared)} compared with earlier runs" if compared else f"fewer than {MIN_RUNS} earlier runs",
+            "bad" if regressed else "good" if compared else "",
+        ),
+    ]
+
+
+def _verdicts(drills: Iterable[Drill]) -> str:
+    counts = Counter(str(drill.verdict) for drill in drills)
+    return ", ".join(f"{number} {verdict}" for verdict, number in counts.items())
+
+
+def trend_view(trend: Trend) -> TrendView:
+    """Build the charts and the summary of a drill's downtime trend."""
+    from markupsafe import Markup
+
+    comparison, own = trend.comparison, [record for record in trend.records if record.run in trend.own]
+    if not trend.records:
+        summary, tone = "no write downtime has been measured yet", ""
+    elif comparison.median is None:
+        summary, tone = f"{count(len(comparison.earlier), 'earlier run')}; a comparison requires {MIN_RUNS}", ""
+    else:
+        baseline_text = f"last {len(comparison.earlier)} runs: median {seconds(comparison.median)}, "
+        baseline_text += f"worst {seconds(comparison.worst or 0)}, limit {seconds(comparison.limit or 0)}"
+        own_text = f"this run: {seconds(float(own[-1].downtime or 0))}; " if own else "this run: not measured; "
+        summary, tone = own_text + baseline_text, "bad" if comparison.regressed else "good"
+    # The SVG needs no further escaping, because `Drawing` escapes all text.
+    drawings = [Markup(chart(trend, width)) if trend.records else "" for width in (WIDE, NARROW)]
+    return TrendView(trend.label, summary, tone, *drawings)

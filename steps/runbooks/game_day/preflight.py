@@ -1,0 +1,70 @@
+"""The read-only `game-day-preflight` step, which validates the list of drills and checks the cluster."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from steps.clients.kube.kubectl import kubectl
+from steps.core.declare import parameter, step, target_options
+from steps.core.errors import Refused
+from steps.core.log import log
+from steps.runbooks.game_day import options
+
+
+@dataclass(frozen=True)
+class GameDayPreflightOutputs:
+    go: bool = parameter("Whether the game day continues. False for a dry run.")
+    needs_approval: bool = parameter("Whether the game day requires approval because this is a production cluster.")
+    plan: str = parameter("The game day's plan and the results of the preflight checks.", is_global=True)
+
+
+@step("game-day-preflight")
+@target_options
+@options.workflow
+@options.drills
+@options.allow_outage
+@options.dry_run
+def game_day_preflight(
+    namespace: str, cluster: str, workflow: str, drills: str, allow_outage: bool, dry_run: bool
+) -> GameDayPreflightOutputs:
+    """Check the list of drills and the cluster, and show the plan. A dry run ends after this step."""
+    from steps.clients.kube.client import connect
+    from steps.cluster.policy.declared import read_declarations
+    from steps.cluster.policy.production import is_production
+    from steps.core.report.verdict import count
+    from steps.drills.guards import ALLOWED_LABEL, is_switched_off, kill_switch_message, read_kill_switch
+    from steps.runbooks.game_day import plan
+    from steps.runbooks.game_day.steady_state import check_steady_state
+
+    entries = plan.read(drills, allow_outage=allow_outage)
+    kube = connect(namespace)
+    declarations = read_declarations(kube)
+    resource = declarations.apply(kube.cluster(cluster))
+    labels = resource["metadata"].get("labels") or {}
+    missing = [
+        name for name in sorted({entry.template for entry in entries}) if not kube.find("workflowtemplates", name)
+    ]
+    reasons = [f"namespace {namespace} has no WorkflowTemplate {name}: apply the Tiphys manifests" for name in missing]
+    if refusal := declarations.drill_refusal(cluster):
+        reasons.append(refusal)
+    elif labels.get(ALLOWED_LABEL) != "allowed":
+        reasons.append(
+            f"cluster {cluster} does not allow drills (label {ALLOWED_LABEL} is {labels.get(ALLOWED_LABEL)!r}): run "
+            + kubectl(f"label innodbcluster {cluster} {ALLOWED_LABEL}=allowed")
+        )
+    if is_switched_off(kill_switch := read_kill_switch(kube)):
+        reasons.append(f"{kill_switch_message(kill_switch)}: set it to 'on'")
+    status = check_steady_state(kube, cluster)
+    reasons += [f"{reason}: run check-cluster" for reason in status.lacking]
+    if reasons:
+        raise Refused.because(reasons)
+    production = is_production(labels)
+    drill_list = ", ".join(f"{number}. {entry.label}" for number, entry in enumerate(entries, 1))
+    opening = "Dry run, nothing was changed. This game day would run" if dry_run else "This game day runs"
+    approval = " A single approval at the start covers all drills." if production else ""
+    text = (
+        f"{opening} {count(len(entries), 'drill')} on cluster {cluster}: {drill_list}. Each drill waits for a steady "
+        f"cluster and runs its own safety checks.{approval} Current state: {status.summary}."
+    )
+    log("plan-made", plan=text, dry_run=dry_run)
+    return GameDayPreflightOutputs(not dry_run, production and not dry_run, text)

@@ -1,0 +1,171 @@
+"""The `game-day-report` and `game-day-late-report` steps, which write the report and update the drill history."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from steps.core.declare import artifact, outputs_folder, parameter, step, target_options
+from steps.core.log import log
+from steps.core.report.verdict import ERRORS
+from steps.runbooks.game_day import options
+
+if TYPE_CHECKING:
+    from steps.clients.s3.bucket import Bucket
+    from steps.runbooks.game_day.result import GameDayOptions, Result
+    from steps.runbooks.game_day.state import State
+
+
+@dataclass(frozen=True)
+class GameDayReportOutputs:
+    verdict: str = parameter("Verdict: PASS, FAIL, INVALID or ABORTED.", is_global=True)
+    score: int = parameter("Score from 0 to 100.", is_global=True)
+    drills_passed: str = parameter("Number of drills that passed out of the total, such as 2 of 3.", is_global=True)
+    regressions: int = parameter("Number of drills whose write downtime regressed.", is_global=True)
+    report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
+    html: Path | None = artifact("HTML report.", "report.html")
+    json: Path | None = artifact("JSON report.", "report.json")
+    xml: Path | None = artifact("JUnit XML report.", "report.xml")
+
+
+@dataclass(frozen=True)
+class GameDayLateReportOutputs:
+    """Outputs of the `game-day-late-report` step. The files are None if the step wrote no report."""
+
+    made: bool = parameter("Whether this step wrote a report.")
+    verdict: str = parameter(
+        "Verdict in the run's report: PASS, FAIL, INVALID or ABORTED. Empty if there is no report.", is_global=True
+    )
+    html: Path | None = artifact("HTML report.", "report.html")
+    json: Path | None = artifact("JSON report.", "report.json")
+    xml: Path | None = artifact("JUnit XML report.", "report.xml")
+
+
+@step("game-day-report")
+@target_options
+@options.workflow
+@options.min_score
+@options.fail_on_regression
+@options.regression_percent
+@options.regression_floor
+def game_day_report(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    min_score: int,
+    fail_on_regression: bool,
+    regression_percent: int,
+    regression_floor_seconds: float,
+) -> GameDayReportOutputs:
+    """Evaluate a game day, write its report and add its drills to the history. The exit code reflects the verdict."""
+    from steps.clients.s3.bucket import Bucket
+    from steps.core.errors import BadParameters
+    from steps.runbooks.game_day import state
+    from steps.runbooks.game_day.result import GameDayOptions
+
+    criteria = GameDayOptions(min_score, fail_on_regression, regression_percent, regression_floor_seconds)
+    bucket = Bucket.from_environment(connections=4)
+    try:
+        day_state = state.load(bucket, workflow)
+        if day_state is None:
+            raise BadParameters(f"The bucket has no saved state for game day {workflow}. Run game-day-run first.")
+        outputs, result = make(bucket, day_state, criteria, outputs_folder())
+    finally:
+        bucket.close()
+    if error := ERRORS.get(result.outcome):
+        raise error(f"{result.outcome}: {' '.join(result.reasons)}", outputs=outputs)
+    return outputs
+
+
+@step("game-day-late-report")
+@target_options
+@options.workflow
+@options.min_score
+@options.fail_on_regression
+@options.regression_percent
+@options.regression_floor
+def game_day_late_report(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    min_score: int,
+    fail_on_regression: bool,
+    regression_percent: int,
+    regression_floor_seconds: float,
+) -> GameDayLateReportOutputs:
+    """Write the report of a game day that started but was stopped before its report step."""
+    from steps.clients.kube.client import connect
+    from steps.clients.s3.bucket import Bucket
+    from steps.drills.report.late_step import read_verdict
+    from steps.runbooks.game_day import state
+    from steps.runbooks.game_day.result import GameDayOptions
+    from steps.runbooks.game_day.stop import finalize
+
+    criteria = GameDayOptions(min_score, fail_on_regression, regression_percent, regression_floor_seconds)
+    bucket = Bucket.from_environment(connections=4)
+    try:
+        day_state = state.load(bucket, workflow)
+        if day_state is None:
+            log("report-skipped", why="the game day had not started")
+            return GameDayLateReportOutputs(False, "", None, None, None)
+        report_key = f"{state.folder(workflow)}/report.json"
+        if report_key in bucket.keys(f"{state.folder(workflow)}/"):
+            log("report-skipped", why="the game day already has a report")
+            return GameDayLateReportOutputs(False, read_verdict(bucket.get(report_key)), None, None, None)
+        finalize(connect(namespace), day_state)
+        state.save(bucket, day_state)
+        outputs, _ = make(bucket, day_state, criteria, outputs_folder())
+        return GameDayLateReportOutputs(True, outputs.verdict, outputs.html, outputs.json, outputs.xml)
+    finally:
+        bucket.close()
+
+
+def make(
+    bucket: Bucket, day_state: State, criteria: GameDayOptions, folder: Path
+) -> tuple[GameDayReportOutputs, Result]:
+    """Evaluate a game day, update the drill history, and write the HTML, JSON and JUnit reports to `folder`."""
+    from steps.core.report.verdict import Outcome
+    from steps.runbooks.game_day import collect, history, junit, page, state
+    from steps.runbooks.game_day.result import evaluate, records_of, to_json
+
+    reports = {number: collect.report_of(bucket, child) for number, child in day_state.children.items()}
+    for record in records_of(day_state, reports).values():
+        history.write(bucket, record)
+    faults = {entry.fault for entry in day_state.entries}
+    now = datetime.now(UTC)
+    earlier = {
+        fault: history.read(bucket, day_state.namespace, day_state.cluster, fault, now) for fault in sorted(faults)
+    }
+    result = evaluate(day_state, reports, earlier, criteria)
+    day_folder = state.folder(day_state.game_day)
+    pages = frozenset(
+        drill.number
+        for drill in result.drills
+        if drill.child and collect.copy_page(bucket, drill.child, f"{day_folder}/{page.page_name(drill)}")
+    )
+    html, json_path, xml = folder / "report.html", folder / "report.json", folder / "report.xml"
+    html.write_text(page.render(result, pages))
+    json_path.write_text(json.dumps(to_json(result), indent=1) + "\n")
+    xml.write_bytes(junit.to_xml(result))
+    log(
+        "verdict-reached",
+        verdict=result.outcome,
+        score=result.score,
+        sentence=result.sentence,
+        reasons=list(result.reasons),
+    )
+    passed = sum(drill.verdict == Outcome.PASS for drill in result.drills)
+    outputs = GameDayReportOutputs(
+        verdict=result.outcome.value,
+        score=result.score,
+        drills_passed=f"{passed} of {len(result.drills)}",
+        regressions=sum(drill.comparison.regressed for drill in result.drills),
+        report=f"{day_folder}/report.html",
+        html=html,
+        json=json_path,
+        xml=xml,
+    )
+    return outputs, result

@@ -1,0 +1,324 @@
+"""The `game-day-run` step, which runs each drill as its own Workflow and waits for a steady state before each.
+
+The step stores its state in the bucket and gives the drills deterministic names. It can therefore resume after its pod
+is lost, or is evicted by one of its own drills.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import click
+
+from steps.clients.kube.workflows import FAILED
+from steps.core import polling
+from steps.core.declare import option, parameter, step, target_options
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+from steps.runbooks.game_day import options
+from steps.runbooks.game_day.steady_state import ClusterStatus, check_steady_state, wait_until_steady
+
+if TYPE_CHECKING:
+    from steps.clients.kube.client import Kube, Object
+    from steps.clients.s3.bucket import Bucket
+    from steps.runbooks.game_day.state import DrillRun, State
+
+PAUSE_SECONDS = 1.0
+STATUS_INTERVAL = 15.0
+"""Interval at which a running drill's status is logged even if it has not changed."""
+SWITCH_GRACE_SECONDS = 20.0
+"""Time allowed for a drill to react to the kill switch on its own before the game day stops the drill."""
+STOP_SECONDS = 300.0
+"""Time allowed for a drill to roll back its changes after a stop request."""
+
+
+@dataclass(frozen=True)
+class GameDayRunOutputs:
+    drills: int = parameter("Number of drills that were started.")
+    stopped: str = parameter("Reason why the game day ended before its last drill, if it did.")
+
+
+@dataclass(frozen=True)
+class Rules:
+    """Settings that control whether a game day continues. See :mod:`steps.runbooks.game_day.options` for details."""
+
+    on_failure: str = "continue"
+    steady_limit_seconds: float = 360.0
+    drill_limit_seconds: float = 3600.0
+    approved: bool = False
+
+
+@step("game-day-run")
+@target_options
+@options.workflow
+@options.drills
+@options.allow_outage
+@options.on_failure
+@options.steady_limit
+@options.drill_limit
+@option("--approved", type=click.BOOL, default=False, help="Whether the game day and all its drills are approved.")
+def game_day_run(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    drills: str,
+    allow_outage: bool,
+    on_failure: str,
+    steady_limit_seconds: int,
+    drill_limit_minutes: int,
+    approved: bool,
+) -> GameDayRunOutputs:
+    """Run the drills in sequence, and wait for a steady state before each.
+
+    The step succeeds even if drills fail or the game day is stopped. The report shows the outcome.
+    """
+    from steps.clients.kube.client import connect
+    from steps.clients.s3.bucket import Bucket
+    from steps.core.termination import stop_on_sigterm
+    from steps.runbooks.game_day import plan, state
+
+    stop_reason = stop_on_sigterm()
+    entries = plan.read(drills, allow_outage=allow_outage)
+    bucket = Bucket.from_environment(connections=2)
+    try:
+        stored = state.load(bucket, workflow)
+        kube = connect(namespace)
+        day_state = stored or state.State(workflow, namespace, cluster, state.now(), entries)
+        if stored is None:
+            day_state.cluster_uid = str(kube.cluster(cluster)["metadata"]["uid"])
+        rules = Rules(on_failure, steady_limit_seconds, 60.0 * drill_limit_minutes, approved)
+        day = GameDay(kube, bucket, day_state, rules, stop_reason)
+        day.run()
+        return GameDayRunOutputs(len(day_state.children), day_state.stopped)
+    finally:
+        bucket.close()
+
+
+class GameDay:
+    """Runs a game day, starting or resuming from its saved state.
+
+    Args:
+        state: Current state, which is updated in place.
+        stop_reason: Returns the reason why this process must exit, or an empty string.
+        check: Checks whether the cluster is steady.
+    """
+
+    def __init__(
+        self,
+        kube: Kube,
+        bucket: Bucket,
+        state: State,
+        rules: Rules,
+        stop_reason: Callable[[], str] = lambda: "",
+        check: Callable[[Kube, str], ClusterStatus] = check_steady_state,
+    ) -> None:
+        self._check = check
+        self._kube, self._bucket, self.state, self._rules, self._stop_reason = kube, bucket, state, rules, stop_reason
+        self._switch_at: float | None = None
+
+    def run(self) -> None:
+        """Run the remaining drills.
+
+        Raises:
+            Temporary: This process must exit, but the game day was not stopped. A restarted step resumes it.
+        """
+        from steps.runbooks.game_day.state import now
+
+        state = self.state
+        for number, entry in enumerate(state.entries, 1):
+            if state.stopped or not self._wait_until_steady(number - 1):
+                break
+            state.stopped = self._must_stop() or self._ended_reason()
+            if state.stopped:
+                break
+            log("drill-scheduled", number=number, of=len(state.entries), drill=entry.label)
+            child = self._run_drill(number)
+            verdict = self._verdict(child)
+            log("drill-ended", number=number, of=len(state.entries), run=child.run, phase=child.phase, verdict=verdict)
+            passed = verdict == "PASS" and child.phase not in FAILED
+            if self._rules.on_failure == "stop" and not passed and number < len(state.entries):
+                state.stopped = state.stopped or (
+                    f"drill {number} ({entry.label}) did not pass, and on-failure is set to stop"
+                )
+        if not state.stopped:
+            self._wait_until_steady(len(state.entries))
+        elif state.children and max(state.children) not in state.looks:
+            self._wait_until_steady(max(state.children))
+        state.ended_at = now()
+        self._save()
+        log("game-day-ended", drills=len(state.children), of=len(state.entries), stopped=state.stopped)
+
+    def _save(self) -> None:
+        from steps.runbooks.game_day import state
+
+        state.save(self._bucket, self.state)
+
+    def _wait_until_steady(self, after: int) -> bool:
+        """Wait until the cluster is steady, record the check, and return whether it passed.
+
+        `after` is the number of the preceding drill, or 0 before the first drill.
+        """
+        state = self.state
+        if after not in state.looks:
+            limit = self._rules.steady_limit_seconds
+            steady_check = wait_until_steady(self._kube, state.cluster, limit, self._must_stop, check=self._check)
+            state.looks[after] = steady_check
+            if not steady_check.steady and not state.stopped:
+                reason = self._must_stop() or (
+                    f"the cluster was not steady within {steady_check.waited_seconds:.0f} s: "
+                    f"{'; '.join(steady_check.lacking)}"
+                )
+                if after < len(state.entries):
+                    state.stopped = reason
+            self._save()
+        return state.looks[after].steady
+
+    def _run_drill(self, number: int) -> DrillRun:
+        """Start a drill unless its Workflow already exists, and wait for the drill to finish."""
+        from steps.runbooks.game_day import drill_runs
+        from steps.runbooks.game_day.state import DrillRun
+
+        state, entry = self.state, self.state.entries[number - 1]
+        parent = self._parent()
+        uid = str(parent["metadata"]["uid"]) if parent else state.game_day
+        child = state.children.get(number)
+        if child is None:
+            workflow = drill_runs.start(self._kube, drill_runs.manifest(state, uid, number, entry, parent))
+            child = state.children[number] = DrillRun(
+                str(workflow["metadata"]["name"]), str(workflow["metadata"]["uid"])
+            )
+            self._save()
+        self._follow(number, child)
+        ended_workflow = self._kube.find("workflows", child.run)
+        # If the game day is being deleted, do not set it as the drill's owner. Kubernetes would delete the drill too.
+        if ended_workflow and (parent := self._parent()) and not parent["metadata"].get("deletionTimestamp"):
+            drill_runs.set_owner(self._kube, parent, ended_workflow)
+        self._save()
+        return child
+
+    def _follow(self, number: int, child: DrillRun) -> None:
+        from steps.clients.kube.errors import Unreachable
+        from steps.clients.kube.workflows import artifact_key, is_over, phase_of
+        from steps.drills import stop_drills
+
+        logged_at = 0.0
+        stop_by: float | None = None
+        logged_activity = ""
+        for elapsed in polling.poll(math.inf, interval=PAUSE_SECONDS):
+            try:
+                workflow = self._kube.find("workflows", child.run)
+            except Unreachable as error:
+                log("api-server-unreachable", why=str(error))
+                continue
+            if workflow is None:
+                child.phase, child.message = "Gone", "the drill's run was deleted"
+                return
+            child.phase = phase_of(workflow)
+            child.message = child.message or str((workflow.get("status") or {}).get("message") or "")
+            if is_over(workflow):
+                child.report, child.page = artifact_key(workflow, "report-json"), artifact_key(workflow, "report-html")
+                return
+            if self._approve(workflow):
+                continue
+            if (activity := _activity(workflow)) != logged_activity or elapsed - logged_at >= STATUS_INTERVAL:
+                log("drill-running", number=number, run=child.run, at=activity, seconds=round(elapsed))
+                logged_activity, logged_at = activity, elapsed
+            if stop_by is None and (reason := self._stop_child(elapsed)):
+                # The game day continues after a drill times out, but ends if a drill is stopped for another reason.
+                if elapsed <= self._rules.drill_limit_seconds:
+                    self.state.stopped = self.state.stopped or reason
+                child.message = reason
+                stop_drills.stop(self._kube, child.run)
+                stop_by = elapsed + STOP_SECONDS
+            if stop_by is not None and elapsed > stop_by:
+                child.message += f"; the drill was still running {STOP_SECONDS:.0f} s after the stop request"
+                self.state.stopped = self.state.stopped or child.message
+                return
+
+    def _stop_child(self, seconds: float) -> str:
+        """Return the reason why the running drill must be stopped now, or an empty string."""
+        limit = self._rules.drill_limit_seconds
+        if seconds > limit:
+            return f"the drill exceeded its time limit of {limit / 60:.0f} min"
+        reason = self._must_stop()
+        if reason and self._switch_at is not None and polling.now() - self._switch_at < SWITCH_GRACE_SECONDS:
+            return ""
+        return reason
+
+    def _approve(self, child: Object) -> bool:
+        """Approve a waiting drill if the game day was approved, and return whether an approval was sent."""
+        from steps.clients.kube.errors import Conflict
+        from steps.clients.kube.workflows import resume_patch, suspended_nodes
+
+        if not self._rules.approved or not suspended_nodes(child):
+            return False
+        name = str(child["metadata"]["name"])
+        try:
+            self._kube.patch("workflows", name, resume_patch(child, {"approve": "YES"}))
+        except Conflict:
+            # The drill's Workflow changed after it was read. If it still needs approval, the next poll tries again.
+            return False
+        log("drill-approved", run=name, by=f"the approval of {self.state.game_day}")
+        return True
+
+    def _verdict(self, child: DrillRun) -> str:
+        from steps.runbooks.game_day.collect import report_of
+
+        report = report_of(self._bucket, child)
+        return str(report["verdict"]) if report else "none"
+
+    def _ended_reason(self) -> str:
+        """Return a reason if the game day's Workflow was stopped or deleted, even if SIGTERM has not arrived yet."""
+        from steps.drills.stop_drills import stopping
+
+        parent = self._parent()
+        if parent is None:
+            # If this step runs under Argo and its Workflow object is missing, the game day was deleted.
+            return "the game day was deleted" if os.environ.get("TIPHYS_WORKFLOW") else ""
+        if stopping(parent) or parent["metadata"].get("deletionTimestamp"):
+            return "the game day was stopped"
+        return ""
+
+    def _parent(self) -> Object | None:
+        return self._kube.find("workflows", self.state.game_day)
+
+    def _must_stop(self) -> str:
+        """Return the reason why the game day must end, or an empty string.
+
+        Raises:
+            Temporary: This process must exit, but the game day was not stopped.
+        """
+        from steps.drills.guards import is_switched_off, kill_switch_message, read_kill_switch
+        from steps.drills.stop_drills import stopping
+
+        if reason := self._stop_reason():
+            parent = self._parent()
+            if parent is None or stopping(parent) or parent["metadata"].get("deletionTimestamp"):
+                return "the game day was stopped"
+            if os.environ.get("TIPHYS_WORKFLOW"):
+                raise Temporary(f"{reason}, but the game day was not stopped. It resumes when this step is restarted.")
+            return reason
+        try:
+            value = read_kill_switch(self._kube)
+        except StepError:
+            return ""  # Continue the game day if the API server is unavailable.
+        if is_switched_off(value):
+            self._switch_at = self._switch_at or polling.now()
+            return kill_switch_message(value)
+        return ""
+
+
+def _activity(workflow: Object) -> str:
+    """Describe what a drill's Workflow is currently doing, for the log."""
+    from steps.clients.kube.workflows import phase_of, running_steps, suspended_nodes
+
+    if suspended_nodes(workflow):
+        return f"waiting for approval: tiphys resume {workflow['metadata']['name']} -p approve=YES|NO"
+    if steps := running_steps(workflow):
+        return ", ".join(steps)
+    message = str((workflow.get("status") or {}).get("message") or "")
+    return message or (phase_of(workflow) or "Pending").lower()

@@ -1,0 +1,90 @@
+"""Decides whether a Tiphys run caused a disruption."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from steps.clients.kube.client import Object
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import OVER, nodes_of, phase_of
+from steps.cluster.locks.record import read_annotation
+from steps.cluster.spec.source import lookup
+from steps.core.parameters import spelling
+from steps.core.runbook import Disruption, declarations
+from steps.core.timestamps import parse_time
+from steps.runbooks.incident_report.evidence import Evidence
+from steps.runbooks.incident_report.signs import Kind, Sign, within
+
+_SWITCH = {Kind.PRIMARY_SWITCHED}
+_RESTART = _SWITCH | {Kind.SHUT_DOWN, Kind.POD_DELETED, Kind.EVICTED}
+_SIGNS = {
+    Disruption.SWITCH: _SWITCH,
+    Disruption.RESTART: _RESTART,
+    Disruption.KILL: {Kind.CRASHED, Kind.KILLED, Kind.QUORUM_LOST},
+    Disruption.ISOLATE: {Kind.EXPELLED, Kind.QUORUM_LOST, Kind.PROBE_KILLED},
+}
+EFFECTS = {
+    name: _SIGNS[effect]
+    for each in declarations().values()
+    for name, effect in {**each.disruptions, **each.faults}.items()
+    if effect in _SIGNS
+}
+"""The kinds of disruption that each drill fault and runbook step can cause.
+
+Any other kind, such as an OOM kill during a rolling restart, is not attributed to the run.
+"""
+
+
+def of_cluster(workflows: Sequence[Object], cluster: str) -> list[Object]:
+    """Return a summary of each workflow run for a cluster. Parameters are omitted, because they may contain secrets."""
+    records = []
+    for workflow in workflows:
+        specs = (lookup(workflow, "status", "storedWorkflowTemplateSpec"), workflow.get("spec"))
+        values = {p["name"]: p.get("value") for spec in specs for p in lookup(spec, "arguments", "parameters") or []}
+        is_dry = spelling.normalize("boolean", str(values.get("dry-run"))) == "true"
+        if is_dry or values.get("cluster") != cluster:
+            continue
+        steps = [
+            {"name": node.get("templateName"), "startedAt": node.get("startedAt"), "finishedAt": node.get("finishedAt")}
+            for node in nodes_of(workflow).values()
+            if node.get("type") == "Pod"
+        ]
+        records.append(
+            {
+                "metadata": {"name": name_of(workflow)},
+                "template": lookup(workflow, "spec", "workflowTemplateRef", "name") or "",
+                "fault": values.get("fault"),
+                "phase": phase_of(workflow),
+                "startedAt": lookup(workflow, "status", "startedAt"),
+                "finishedAt": lookup(workflow, "status", "finishedAt"),
+                "steps": steps,
+            }
+        )
+    return sorted(records, key=lambda record: record["startedAt"] or "")[-200:]
+
+
+def responsible(evidence: Evidence, sign: Sign) -> tuple[str, str] | None:
+    """Return the name of the Tiphys run that caused a disruption, together with a sentence of evidence.
+
+    Return None if no run caused it. Runs that are still waiting for approval are ignored.
+    """
+    for run in evidence.runs or ():
+        for step in run["steps"]:
+            action = run["fault"] if step["name"] == "drill-measure" else step["name"]
+            started, ended = parse_time(step["startedAt"]), parse_time(step["finishedAt"]) or evidence.at
+            is_during = started and within(sign.at, started, 0, (ended - started).total_seconds() + 1)
+            if is_during and sign.kind in EFFECTS.get(action, ()):
+                return name_of(run), f"Run {name_of(run)} ({action}) was in its step {step['name']} at that time."
+    lock = read_annotation(evidence.resource) if evidence.resource else None
+    if lock is None or sign.kind not in EFFECTS.get(lock.fault, ()):
+        return None
+    since, expires = parse_time(lock.since), parse_time(lock.expires)
+    if expires:
+        is_held = sign.at <= expires
+    else:
+        is_held = evidence.runs is None or any(
+            name_of(run) == lock.workflow and run["phase"] not in OVER for run in evidence.runs
+        )
+    if is_held and since and since <= sign.at:
+        return lock.workflow, f"Run {lock.workflow} ({lock.fault}) has held the cluster's lock since {since:%H:%M:%S}."
+    return None

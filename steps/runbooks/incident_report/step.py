@@ -1,0 +1,121 @@
+"""The incident-report step, which collects evidence about a cluster's failure and writes a report."""
+
+from __future__ import annotations
+
+import json
+import os
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import click
+
+from steps.clients.kube import client
+from steps.cluster.health.finding import unknown
+from steps.cluster.spec.source import lookup
+from steps.cluster.waiting import FAILOVER_SECONDS
+from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME, Text
+from steps.core.parameters.spelling import duration_seconds
+from steps.runbooks.incident_report import present, report
+from steps.runbooks.incident_report.cause import Cause, diagnose
+from steps.runbooks.incident_report.collect import OPERATOR, Collector
+from steps.runbooks.incident_report.evidence import Evidence
+from steps.runbooks.incident_report.redact import Redactor, inline_secrets
+from steps.runbooks.incident_report.signs import Kind
+
+HTML, JSON, ARCHIVE = "report.html", "report.json", "report.tar.gz"
+PERIOD = Text("a duration such as 30m or 12h", "0-9smhd", 12, first="1-9", last="smhd", form="duration")
+LONGEST_PERIOD = timedelta(days=365)
+REASON_LENGTH = 1024
+
+
+@dataclass(frozen=True)
+class IncidentReportOutputs:
+    cause: str = parameter(f"Likely cause: {', '.join(Kind)}.", is_global=True)
+    summary: str = parameter("What happened, and the state of the group now.", is_global=True)
+    advice: str = parameter("What to do next.", is_global=True)
+    health: str = parameter("Health of the cluster now: ok, warning or critical.", is_global=True)
+    primary: str = parameter("Pod name of the primary now. Empty if there is none.", is_global=True)
+    report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
+    html: Path = artifact("HTML report.", HTML)
+    json: Path = artifact("JSON report.", JSON)
+    archive: Path = artifact("Logs and objects for a support case.", ARCHIVE)
+
+
+def _without_passwords(context: click.Context, option: click.Parameter, reason: str | None) -> str:
+    """Redact `--reason` during option parsing, because a step logs its options as soon as it starts."""
+    return Redactor().text(reason or "")
+
+
+@step("incident-report")
+@target_options
+@option("--reason", default="", callback=_without_passwords, help="Why the report was started. Shown in the report.")
+@option("--since", type=PERIOD, default="1h", help="How far to look back, such as 30m or 12h.")
+@option(
+    "--wait-seconds",
+    type=click.IntRange(0, 120),
+    default=int(FAILOVER_SECONDS),
+    help="If the group has no primary, how long to wait for one after collecting the evidence.",
+)
+@option(
+    "--operator-namespace",
+    type=NAMESPACE_NAME,
+    default=OPERATOR,
+    help="Namespace of the MySQL operator, whose log is read if that is allowed. Cannot be set through a webhook.",
+)
+def incident_report(
+    namespace: str, cluster: str, reason: str, since: str, wait_seconds: int, operator_namespace: str
+) -> IncidentReportOutputs:
+    """Collect the evidence of a failure, and report its likely cause, a timeline and the current health.
+
+    This step is read-only. It succeeds whenever it has written the report, whatever the state of the cluster.
+    """
+    start = datetime.now(UTC) - timedelta(seconds=min(duration_seconds(since) or 0, LONGEST_PERIOD.total_seconds()))
+    kube = client.connect(namespace)
+    collector = Collector(kube, cluster, operator_namespace)
+    evidence = collector.collect(start)
+    has_events = any(lookup(event, "involvedObject", "kind") == "InnoDBCluster" for event in evidence.events)
+    if evidence.is_deleted and not evidence.servers and not has_events:
+        # The cluster name is probably misspelled, so raise the error that lists the existing clusters.
+        kube.cluster(cluster)
+    log("evidence-collected", logs=len(evidence.logs), events=len(evidence.events), members=len(evidence.members))
+    if wait_seconds and collector.credentials and present.needs_primary(evidence):
+        present.wait_for_primary(kube, cluster, collector.credentials, wait_seconds)
+        evidence = collector.collect(start).after(evidence)
+    if evidence.is_state_unknown:
+        findings = [unknown("health", "no server's certificate could be verified")]
+    else:
+        findings = present.check(kube, cluster, collector.credentials)
+
+    objects = [evidence.resource or {}, *evidence.seen_servers, *evidence.routers]
+    redactor = Redactor(collector.secrets | inline_secrets(objects))
+    run = os.environ.get("TIPHYS_WORKFLOW", "")
+    reason = redactor.text(reason or "")[:REASON_LENGTH]
+    document = report.document(evidence, _diagnose(evidence), findings, reason, run, redactor)
+    for gap in document["not_collected"]:
+        log("evidence-missing", **gap)
+    folder = outputs_folder()
+    (folder / JSON).write_text(json.dumps(document, indent=1) + "\n")
+    (folder / HTML).write_text(report.render(document), encoding="utf-8", errors="replace")
+    report.write_archive(folder / ARCHIVE, evidence, redactor, [folder / HTML, folder / JSON])
+    return IncidentReportOutputs(
+        cause=document["cause"],
+        summary=document["summary"],
+        advice=document["advice"],
+        health=document["health"],
+        primary=document["primary"],
+        report=f"{os.environ.get('TIPHYS_ARTIFACT_FOLDER') or folder}/{HTML}",
+        html=folder / HTML,
+        json=folder / JSON,
+        archive=folder / ARCHIVE,
+    )
+
+
+def _diagnose(evidence: Evidence) -> Cause:
+    try:
+        return diagnose(evidence)
+    except Exception as error:
+        # Write the report even if the analysis fails, because the evidence may be gone by the next run.
+        return Cause(Kind.UNKNOWN, proof=(f"The analysis failed, which is a bug in Tiphys: {error!r}",))

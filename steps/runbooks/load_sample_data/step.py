@@ -1,0 +1,133 @@
+"""The `load-sample-data` step, which fills a cluster with reproducible sample rows."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass
+
+import click
+
+from steps.clients.kube import client
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.cluster.cluster_set import require_writable
+from steps.cluster.credentials import root_credentials
+from steps.cluster.replication_wait import wait_until_applied
+from steps.cluster.topology import Topology, read_topology
+from steps.core.declare import option, parameter, step, target_options
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log, progress
+from steps.core.parameters import Text
+from steps.runbooks.load_sample_data.data import MIN_ROWS, plan_blocks
+from steps.runbooks.load_sample_data.load import (
+    DataSet,
+    choose_action,
+    count_rows,
+    create_schema,
+    inspect_schema,
+    load,
+    move_aside,
+)
+
+SCHEMA_NAME = Text("a schema's name", "A-Za-z0-9_", 64, first="A-Za-z", form="names")
+SYSTEM_SCHEMAS = ("mysql", "sys", "information_schema", "performance_schema", "mysql_innodb_cluster_metadata", "tiphys")
+
+
+@dataclass(frozen=True)
+class LoadSampleDataOutputs:
+    rows: int = parameter("Number of rows in the schema's tables.", is_global=True)
+    rows_per_second: int = parameter("Rows written per second.", is_global=True)
+    seconds: float = parameter("Seconds until the last commit.", is_global=True)
+    seconds_applied: float = parameter("Seconds until every ONLINE member had applied all rows.", is_global=True)
+    change: str = parameter(
+        "The action taken: made (the data was loaded), resumed (an interrupted load was completed) or nothing.",
+        is_global=True,
+    )
+    aside: str = parameter("Schema that holds the tables that were moved aside, if any.", is_global=True, default="")
+
+
+@step("load-sample-data")
+@target_options
+@option(
+    "--rows",
+    type=click.IntRange(MIN_ROWS, 200_000_000),
+    default=100_000,
+    help="Number of rows, in all six tables together. 3.7 million rows are about 160 MB.",
+)
+@option("--schema", type=SCHEMA_NAME, default="employees", help="Schema to create and fill.")
+@option(
+    "--seed",
+    type=click.IntRange(0, 2**31 - 1),
+    default=1,
+    help="Seed of the random data. The same seed and number of rows give the same data.",
+)
+@option("--parallel", type=click.IntRange(1, 16), default=3, help="Number of connections that write rows.")
+@option(
+    "--replace",
+    type=click.BOOL,
+    default=False,
+    help="Recreate the schema. Tables that load-sample-data did not create are moved to a schema named "
+    "SCHEMA__before_ID; without this option, the run is refused if there are any. A sample schema with a different "
+    "seed or number of rows is always recreated.",
+)
+def load_sample_data(
+    namespace: str, cluster: str, rows: int, schema: str, seed: int, parallel: int, replace: bool
+) -> LoadSampleDataOutputs:
+    """Fill a cluster with sample departments, employees, titles and salaries.
+
+    Rows are written directly to the primary over several connections. The same seed and number of rows always produce
+    the same data, regardless of the number of connections. An interrupted load resumes where it stopped.
+    """
+    if schema.lower() in SYSTEM_SCHEMAS:
+        raise click.BadParameter(f"{schema} is a system schema", param_hint="--schema")
+    kube = client.connect(namespace)
+    credentials = root_credentials(kube, kube.cluster(cluster))
+    topology = read_topology(kube, cluster, credentials=credentials)
+    if topology.primary is None:
+        raise Temporary(f"{cluster} has no primary to write to: {topology.summary()}. Run check-cluster.")
+    require_writable(topology, credentials)
+    return fill(topology, credentials, schema, DataSet(rows, seed), parallel=parallel, replace=replace)
+
+
+def fill(
+    topology: Topology, credentials: Credentials, schema: str, wanted: DataSet, *, parallel: int, replace: bool
+) -> LoadSampleDataOutputs:
+    """Load a data set into `schema` on the primary of `topology`.
+
+    Raises:
+        Refused: The schema has objects that load-sample-data did not create.
+        StepError: The final row count differs from the requested one.
+    """
+    assert topology.primary is not None
+    host = topology.primary.address
+    started = time.monotonic()
+    with session(host, SERVER_PORT, credentials, what="the primary", read_timeout=300) as connection:
+        found = inspect_schema(connection, schema)
+        action = choose_action(found, schema, wanted, replace)
+        log("schema-inspected", schema=schema, exists=found.exists, blocks_there=len(found.done), decision=action)
+        aside = ""
+        if action == "make":
+            aside = move_aside(connection, schema, found, replace)
+            create_schema(connection, schema, wanted)
+        done = found.done if action != "make" else frozenset[int]()
+        todo = [block for block in plan_blocks(wanted.rows) if block.number not in done]
+        if todo:
+            with progress(f"sample rows in {schema}", sum(block.rows for block in todo), "rows") as bar:
+                load(host, credentials, schema, wanted, todo, parallel=parallel, progress=bar)
+        seconds = time.monotonic() - started
+        written = sum(block.rows for block in todo)
+        gtids = str(query(connection, "SELECT @@global.gtid_executed")[0][0])
+        count = count_rows(connection, schema)
+    if count != wanted.rows:
+        raise StepError(
+            f"Schema {schema} has {count} rows instead of the requested {wanted.rows}, so another client has changed "
+            "it. Set replace=true to recreate the schema."
+        )
+    wait_until_applied(topology, credentials, gtids)
+    return LoadSampleDataOutputs(
+        rows=count,
+        rows_per_second=round(written / max(seconds, 0.001)),
+        seconds=round(seconds, 3),
+        seconds_applied=round(time.monotonic() - started, 3),
+        change={"nothing": "nothing", "resume": "resumed", "make": "made"}[action],
+        aside=aside,
+    )

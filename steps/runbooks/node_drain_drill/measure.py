@@ -1,0 +1,148 @@
+"""The `drain-measure` step, which drains the node and measures the impact on clients in a single process."""
+
+from __future__ import annotations
+
+import os
+from datetime import UTC, datetime, timedelta
+
+from steps.cluster.options import workflow as workflow_option
+from steps.core.declare import step, target_options
+from steps.core.errors import StepError
+from steps.core.termination import stop_on_sigterm
+from steps.drills import options
+from steps.drills.measurement import MeasureOutputs, save_outputs
+from steps.drills.parameters import DrillParameters
+from steps.drills.workload.app_endpoint import app_url as app_url_option
+from steps.drills.workload.app_endpoint import app_verify_tls as app_verify_tls_option
+from steps.runbooks.node_drain_drill import options as drain_options
+
+
+@step("drain-measure")
+@target_options
+@workflow_option
+@drain_options.target
+@drain_options.node
+@drain_options.switchover_first
+@drain_options.hold
+@drain_options.eviction_seconds
+@drain_options.delete_emptydir_data
+@drain_options.force
+@drain_options.empty_dir
+@drain_options.unmanaged
+@drain_options.spread
+@options.max_write_downtime
+@options.max_lost_writes
+@options.steady
+@options.settle
+@options.timeout
+@options.write_interval
+@options.writers
+@options.readers
+@options.abort_no_quorum
+@options.abort_no_primary
+@options.abort_write_downtime
+@app_url_option
+@app_verify_tls_option
+def drain_measure(
+    namespace: str,
+    cluster: str,
+    workflow: str,
+    target: str,
+    node: str | None,
+    switchover_first: bool,
+    hold_seconds: float,
+    eviction_seconds: int,
+    delete_emptydir_data: bool | None,
+    force: bool | None,
+    empty_dir: str | None,
+    unmanaged: str | None,
+    spread_members: bool,
+    max_write_downtime_seconds: float,
+    max_lost_writes: int,
+    steady_seconds: float,
+    settle_seconds: float,
+    timeout_seconds: float,
+    write_interval_ms: int,
+    writers: int,
+    readers: int,
+    abort_no_quorum_seconds: float,
+    abort_no_primary_seconds: float,
+    abort_write_downtime_seconds: float,
+    app_url: str | None,
+    app_verify_tls: bool,
+) -> MeasureOutputs:
+    """Drain a member's node, uncordon it after hold-seconds, and measure the impact on clients.
+
+    The step succeeds even if the node could not be drained or the drill was aborted. The measurement records this for
+    the report.
+    """
+    from steps.clients.kube.client import connect
+    from steps.drills.faults.drain.fault import DrainNode
+    from steps.drills.faults.drain.inventory import DrainOptions, inspect_node
+    from steps.drills.faults.drain.spread import separate_members
+    from steps.drills.guards import read_facts
+    from steps.drills.run import Drill
+    from steps.drills.workload.app_endpoint import find_app_endpoint
+
+    evicts_data = drain_options.may_evict("delete-emptydir-data", delete_emptydir_data, "empty-dir", empty_dir)
+    evicts_unmanaged = drain_options.may_evict("force", force, "unmanaged", unmanaged)
+    kube = connect(namespace)
+    app_endpoint = find_app_endpoint(kube, cluster, app_url, verify_tls=app_verify_tls)
+    parameters = DrillParameters(
+        max_write_downtime_seconds,
+        max_lost_writes,
+        steady_seconds,
+        settle_seconds,
+        timeout_seconds,
+        write_interval_ms,
+        writers,
+        readers,
+        hold_seconds,
+        abort_no_quorum_seconds=abort_no_quorum_seconds,
+        abort_no_primary_seconds=abort_no_primary_seconds,
+        abort_write_downtime_seconds=abort_write_downtime_seconds,
+        app_url=app_endpoint.url if app_endpoint else "",
+        app_verify_tls=app_verify_tls,
+    )
+    stop_reason = stop_on_sigterm()
+    facts, context = read_facts(kube, cluster, workflow)
+    by_hand = not os.environ.get("TIPHYS_WORKFLOW")
+    expires = datetime.now(UTC) + timedelta(hours=1, seconds=timeout_seconds + hold_seconds + eviction_seconds)
+    requested = DrainOptions(
+        workflow,
+        target,
+        node or "",
+        switchover_first,
+        eviction_seconds,
+        evicts_data,
+        evicts_unmanaged,
+        expires.isoformat(timespec="seconds") if by_hand else "",
+    )
+    inventory = inspect_node(kube, cluster, facts.topology, requested)
+    fault = DrainNode(inventory, requested)
+    drill = Drill(
+        facts, context, fault, parameters, app_endpoint=app_endpoint, stop_reason=stop_reason, by_hand=by_hand
+    )
+    measurement = drill.measure()
+    for name in ("survivor", "allow_outage"):
+        measurement.parameters.pop(name, None)
+    measurement.parameters |= {
+        "target": target,
+        "node": inventory.node,
+        "switchover_first": switchover_first,
+        "spread_members": spread_members,
+    }
+    # Save the measurement before moving members to other nodes, because the step may be interrupted during the move.
+    save_outputs(measurement)
+    try:
+        colocated = separate_members(
+            context,
+            inventory.servers,
+            allowed=spread_members,
+            recovered=measurement.end == "recovered",
+            stop_reason=stop_reason,
+        )
+        measurement.placement = [member.as_json() for member in colocated]
+    except StepError as error:
+        measurement.gaps.append(f"the members' placement after the drain could not be checked: {error}")
+    return save_outputs(measurement)

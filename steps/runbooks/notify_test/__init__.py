@@ -1,0 +1,1 @@
+"""The notify-test runbook, which checks that notifications arrive."""

@@ -1,0 +1,232 @@
+"""Pure functions that decide which backups of a cluster are kept, and by which rule.
+
+The `keep-*` rules select the backups to keep, and `max-age-days` and `max-count` then limit that selection. The
+following backups are always kept: the newest, the newest that passed verification, the newest that has not failed
+verification, and any backup that is being read. Dumps and physical backups are evaluated separately.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import dataclass, field, fields, replace
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from steps.core.errors import BadParameters
+
+DEFAULTS = "defaults"
+"""The annotation value that selects the default rules."""
+
+
+@dataclass(frozen=True)
+class RuleSource:
+    """The texts from which rules were read.
+
+    Attributes:
+        annotation: The cluster's annotation, which is empty if it is not set, or None if the cluster does not exist.
+        overrides: The run's parameters, in the same format.
+    """
+
+    annotation: str | None
+    overrides: str
+
+    def rules(self, last_annotation: str | None = "") -> RetentionRules:
+        """Return the rules. Without an annotation, `last_annotation` applies, which is None if it is unknown.
+
+        If neither the cluster nor its last annotation is known, no backup expires unless the parameters say so.
+        """
+        text = self.annotation or last_annotation or DEFAULTS
+        rules = RetentionRules(source=self)
+        if self.annotation is None and last_annotation is None and "keep-" not in self.overrides:
+            rules = RetentionRules(0, 0, 0, 0, source=self)
+        elif text.lower() not in (DEFAULTS, "default"):
+            rules = rules.with_text(text, "The annotation tiphys.dev/prune-backups")
+        return rules.with_text(self.overrides, "The parameters")
+
+
+@dataclass(frozen=True)
+class RetentionRules:
+    """Retention rules. Days, ISO weeks and months are in UTC, and only periods that have a backup are counted.
+
+    Attributes:
+        keep_last: Number of most recent backups to keep.
+        keep_daily: Number of days for which the day's newest backup is kept.
+        keep_weekly: Number of weeks for which the week's newest backup is kept.
+        keep_monthly: Number of months for which the month's newest backup is kept.
+        max_age_days: Older backups are deleted even if a rule keeps them. 0 means no limit.
+        max_count: Maximum number of backups, even if the rules keep more. 0 means no limit.
+        source: The texts that the rules were read from, or None if they were set directly.
+    """
+
+    keep_last: int = 3
+    keep_daily: int = 7
+    keep_weekly: int = 4
+    keep_monthly: int = 6
+    max_age_days: int = 0
+    max_count: int = 0
+    source: RuleSource | None = field(default=None, compare=False, repr=False, kw_only=True)
+
+    @classmethod
+    def names(cls) -> list[str]:
+        """Return the rule names in parameter form, such as ``keep-last``."""
+        return [rule.name.replace("_", "-") for rule in fields(cls) if rule.compare]
+
+    def with_text(self, text: str, where: str) -> RetentionRules:
+        """Return a copy of the rules with overrides such as ``keep-daily=14 keep-monthly=12`` applied.
+
+        Args:
+            text: Pairs of name and value, separated by spaces or commas.
+            where: The origin of the text, for the error message.
+
+        Raises:
+            BadParameters: The text is malformed or names an unknown rule.
+        """
+        changed: dict[str, Any] = {}
+        for pair in re.split(r"[\s,]+", text.strip()):
+            name, _, value = pair.partition("=")
+            if pair and (name not in self.names() or not re.fullmatch(r"\d{1,5}", value)):
+                raise BadParameters(
+                    f"{where} has {pair!r:.60}; expected pairs such as keep-daily=14. The names are "
+                    f"{', '.join(self.names())}, and each value must be a number of 0 or more. Nothing was removed."
+                )
+            if pair:
+                changed[name.replace("-", "_")] = int(value)
+        return replace(self, **changed)
+
+    def __str__(self) -> str:
+        return " ".join(f"{name}={getattr(self, name.replace('-', '_'))}" for name in self.names())
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A finished backup.
+
+    Attributes:
+        moment: The snapshot time, with a time zone.
+        verdict: The result of the last verification, or an empty string if there was none.
+        read: Whether the backup is currently being read.
+        selection: The schemas and tables that the backup is limited to. Empty for a full backup.
+        verdict_unreadable: Whether one of the backup's verification records cannot be read.
+        physical: Whether it is a physical backup instead of a dump.
+    """
+
+    name: str
+    moment: datetime
+    verdict: str = ""
+    read: bool = False
+    selection: str = ""
+    verdict_unreadable: bool = False
+    physical: bool = False
+
+
+@dataclass(frozen=True)
+class Decision:
+    """Whether a backup is kept, and the reasons."""
+
+    name: str
+    keep: bool
+    reasons: tuple[str, ...]
+
+
+def decide(candidates: Sequence[Candidate], rules: RetentionRules, now: datetime) -> list[Decision]:
+    """Return a decision for each backup of one cluster, newest first.
+
+    Backups are grouped by kind (dump or physical) and by the schemas and tables they cover. The rules apply to each
+    group separately, so that a partial backup never displaces a full one, and a physical backup never displaces a dump.
+    """
+    ordered = _newest_first(candidates)
+    by_selection: dict[tuple[bool, str], list[Candidate]] = {}
+    for candidate in ordered:
+        by_selection.setdefault((candidate.physical, candidate.selection), []).append(candidate)
+    decisions = {decision.name: decision for group in by_selection.values() for decision in _decide(group, rules, now)}
+    return [decisions[candidate.name] for candidate in ordered]
+
+
+def _newest_first(candidates: Iterable[Candidate]) -> list[Candidate]:
+    return sorted(candidates, key=lambda candidate: (candidate.moment, candidate.name), reverse=True)
+
+
+def _decide(ordered: Sequence[Candidate], rules: RetentionRules, now: datetime) -> list[Decision]:
+    """Return decisions for backups of the same kind that cover the same schemas and tables, newest first.
+
+    A backup that failed its last verification must not displace a good one. The rules are therefore applied to all
+    backups and again to those that did not fail, and a backup is kept if either pass keeps it.
+    """
+    protected = _never_removed(ordered)
+    kept = _apply_rules(ordered, rules)
+    for name, reasons in _apply_rules(
+        [candidate for candidate in ordered if candidate.verdict != "FAIL"], rules
+    ).items():
+        kept.setdefault(name, reasons)
+    removed: dict[str, str] = {}
+    for candidate in ordered:
+        if candidate.name not in kept:
+            removed[candidate.name] = "no rule keeps it"
+        elif rules.max_age_days and now - candidate.moment > timedelta(days=rules.max_age_days):
+            removed[candidate.name] = f"older than max-age-days={rules.max_age_days}"
+    if rules.max_count:
+        # Keep up to `max_count` backups, preferring protected backups, then those that have not failed verification.
+        # If only some backups of equal priority fit within `max_count`, keep the newest.
+        retained = [candidate for candidate in ordered if candidate.name not in removed or candidate.name in protected]
+        retained.sort(key=lambda candidate: (candidate.name not in protected, candidate.verdict == "FAIL"))
+        for candidate in retained[max(rules.max_count, len(protected)) :]:
+            removed[candidate.name] = f"more than max-count={rules.max_count}"
+    decisions = []
+    for candidate in ordered:
+        if candidate.name in protected:
+            decisions.append(
+                Decision(candidate.name, True, (*protected[candidate.name], *kept.get(candidate.name, ())))
+            )
+        elif candidate.name in removed:
+            decisions.append(Decision(candidate.name, False, (removed[candidate.name],)))
+        else:
+            decisions.append(Decision(candidate.name, True, kept[candidate.name]))
+    return decisions
+
+
+def _never_removed(ordered: Sequence[Candidate]) -> dict[str, tuple[str, ...]]:
+    reasons: dict[str, tuple[str, ...]] = {}
+
+    def add(candidate: Candidate | None, reason: str) -> None:
+        if candidate is not None:
+            reasons[candidate.name] = (*reasons.get(candidate.name, ()), reason)
+
+    add(next(iter(ordered), None), "the newest")
+    add(
+        next((candidate for candidate in ordered if candidate.verdict == "PASS"), None), "the newest verified with PASS"
+    )
+    good = next((candidate for candidate in ordered if candidate.verdict != "FAIL"), None)
+    if good is not None and good.name not in reasons:
+        add(good, "the newest that has not failed verification")
+    for candidate in ordered:
+        if candidate.read:
+            add(candidate, "being read")
+        if candidate.verdict_unreadable:
+            add(candidate, "unreadable verification")
+    return reasons
+
+
+def _apply_rules(ordered: Sequence[Candidate], rules: RetentionRules) -> dict[str, tuple[str, ...]]:
+    """Return the backups that the rules keep, each with the matching rules. If no rule is set, all are kept."""
+    kept: dict[str, tuple[str, ...]] = {}
+    if not (rules.keep_last or rules.keep_daily or rules.keep_weekly or rules.keep_monthly):
+        return {candidate.name: ("no rule is set",) for candidate in ordered}
+    for number, candidate in enumerate(ordered[: rules.keep_last], 1):
+        kept[candidate.name] = (f"last {number} of {rules.keep_last}",)
+    periodic_rules: list[tuple[str, int, Callable[[datetime], Hashable]]] = [
+        ("daily", rules.keep_daily, lambda at: f"{at:%Y-%m-%d}"),
+        ("weekly", rules.keep_weekly, lambda at: f"{at:%G-W%V}"),
+        ("monthly", rules.keep_monthly, lambda at: f"{at:%Y-%m}"),
+    ]
+    for rule, count, period in periodic_rules:
+        seen: set[Hashable] = set()
+        for candidate in ordered:
+            period_name = period(candidate.moment.astimezone(UTC))
+            if period_name in seen:
+                continue
+            if len(seen) == count:
+                break
+            seen.add(period_name)
+            kept[candidate.name] = (*kept.get(candidate.name, ()), f"{rule} {period_name}")
+    return kept

@@ -1,0 +1,223 @@
+"""Pure functions that decide whether a member may be rebuilt, and describe the plan."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.divergence import ADVICE, MemberComparison
+from steps.cluster.options import accepted_findings
+from steps.cluster.spec.innodbcluster import pod_name
+from steps.cluster.topology import Member, Topology
+from steps.core.errors import BadParameters
+from steps.core.report.verdict import count
+
+NAME = "rebuild-member"
+"""Name of the step, which is also stored as `fault` in the cluster lock."""
+
+ERRANT, DIVERGENCE, UNREACHABLE = "errant-transactions", "divergence", "unreachable"
+ACCEPTABLE = (ERRANT, DIVERGENCE, UNREACHABLE)
+"""Valid values of the `accept` parameter. Each one permits losing data that may exist only on the rebuilt member."""
+
+SHOWN_CHARACTERS = 300
+"""Maximum length of a GTID set in a message."""
+
+
+@dataclass(frozen=True)
+class Facts:
+    """The inputs of the safety checks.
+
+    Attributes:
+        pod: Pod of the member to rebuild.
+        claim: Name of its PersistentVolumeClaim.
+        claim_uid: UID of that claim, or empty if it does not exist.
+        claim_deleted: Whether the claim is already marked for deletion.
+        leaving: Pods that are being deleted.
+        obstacles: Reasons to refuse that do not depend on the group, such as another run's lock.
+        silence: Reason why the member's transactions could not be read, or empty if they were read.
+        errant: Transactions that the primary lacks, by pod. It covers the member and the possible donors.
+        donor_comparison: Result of comparing the possible donors with each other.
+        own_comparison: Result of comparing the member with the primary.
+    """
+
+    topology: Topology
+    pod: str
+    claim: str
+    claim_uid: str
+    claim_deleted: bool = False
+    leaving: Collection[str] = ()
+    obstacles: Sequence[str] = ()
+    silence: str = ""
+    errant: Mapping[str, GtidSet] = field(default_factory=dict)
+    donor_comparison: MemberComparison = field(default_factory=MemberComparison)
+    own_comparison: MemberComparison = field(default_factory=MemberComparison)
+
+    @property
+    def own_errant(self) -> GtidSet:
+        """The transactions that the member to rebuild has and the primary lacks."""
+        return self.errant.get(self.pod, GtidSet())
+
+    @property
+    def remaining(self) -> list[str]:
+        """Pods of the members that stay available during the rebuild: ONLINE, responding and not being deleted."""
+        pods = [member.pod for member in donors(self.topology, self.pod)]
+        return [pod for pod in pods if pod in self.topology.views and pod not in self.leaving]
+
+
+def resolve_member(cluster: str, servers: int, member: str) -> str:
+    """Return the pod for a pod name, a host name or an ordinal. Raise BadParameters if there is no such server."""
+    pods = [pod_name(cluster, ordinal) for ordinal in range(servers)]
+    pod = pod_name(cluster, int(member)) if member.isdecimal() else member.partition(".")[0]
+    if pod not in pods:
+        raise BadParameters(
+            f"member: {cluster} has no server {member!r}. Specify one of these pods, or its ordinal: {', '.join(pods)}."
+        )
+    return pod
+
+
+def parse_accepted(accept: str | None) -> frozenset[str]:
+    """Parse the `accept` parameter. Raise BadParameters if a name is not in `ACCEPTABLE`."""
+    return frozenset(accepted_findings(accept, ACCEPTABLE))
+
+
+def donors(topology: Topology, pod: str) -> tuple[Member, ...]:
+    """Return all ONLINE members other than `pod`. MySQL may choose any of them as the donor for `pod`."""
+    return tuple(member for member in topology.members if member.state == "ONLINE" and member.pod != pod)
+
+
+def refusals(facts: Facts, accepted: Collection[str], planned: GtidSet | None = None) -> list[str]:
+    """Return all reasons to refuse the rebuild. Each reason ends with a suggested action.
+
+    Args:
+        planned: The errant transactions listed in the plan, or None if there is no plan yet. The `accept` parameter
+            permits discarding only those transactions, not any that the member committed later.
+    """
+    if reason := _role_refusal(facts):
+        return [*facts.obstacles, reason]
+    reasons = [*facts.obstacles, *_quorum_refusals(facts), *_donor_refusals(facts)]
+    reasons += [f"{loss}: {_remedy(name, facts)}" for name, loss in losses(facts).items() if name not in accepted]
+    if ERRANT in accepted and planned is not None and (later := facts.own_errant - planned):
+        reasons.append(
+            f"{facts.pod} has {describe_gtids(later)} that the group lacks and the plan did not name: stop the client "
+            f"that writes to it, then run {NAME} again"
+        )
+    return reasons
+
+
+def losses(facts: Facts) -> dict[str, str]:
+    """Describe the data that the rebuild may destroy, keyed by the `accept` value that permits each loss."""
+    found = {}
+    if facts.own_errant:
+        found[ERRANT] = f"{facts.pod} has {describe_gtids(facts.own_errant)} that the group lacks"
+    if facts.own_comparison.differences:
+        found[DIVERGENCE] = f"{facts.pod} differs from the primary, as {'; '.join(facts.own_comparison.differences)}"
+    if facts.silence:
+        found[UNREACHABLE] = (
+            f"it is unknown whether {facts.pod} has transactions that the group lacks, because it does not respond "
+            f"({facts.silence})"
+        )
+    return found
+
+
+def describe_gtids(gtids: GtidSet) -> str:
+    text = str(gtids)
+    shown = text if len(text) <= SHOWN_CHARACTERS else f"{text[:SHOWN_CHARACTERS]}..."
+    return f"{count(len(gtids), 'transaction')} ({shown})"
+
+
+def describe_plan(facts: Facts, *, dry_run: bool) -> str:
+    """Describe a rebuild that passed the safety checks."""
+    topology, pod = facts.topology, facts.pod
+    member = topology.member_in_pod(pod)
+    remaining = facts.remaining
+    action = f"rebuild {pod} ({member.state if member else 'not in the group'}) of {topology.cluster}"
+    lines = [
+        f"dry run: nothing was changed. This would {action}" if dry_run else action,
+        f"1. delete the claim {facts.claim} with its data, then the pod {pod}",
+        f"2. wait until the operator has added the new server, with data from {' or '.join(remaining)}",
+        "3. check that it is ONLINE, is in the metadata and agrees with the primary",
+        f"group: {topology.summary()}",
+        f"meanwhile: {len(remaining)} ONLINE, which can tolerate {count((len(remaining) - 1) // 2, 'failure')}",
+    ]
+    if len(remaining) > 1:
+        lines.append(f"donors: {facts.donor_comparison.summary()}")
+    discarded = [f"accepted loss: {loss}" for loss in losses(facts).values()]
+    lines += discarded or [f"{pod} has no GTID that the group lacks"]
+    if facts.own_comparison.skipped:
+        lines.append(f"warning: the recent transactions of {pod} could not be compared with the primary's")
+    if facts.claim_deleted:
+        lines.append(f"warning: {facts.claim} is already marked for deletion")
+    return "\n  ".join(lines)
+
+
+def _remedy(name: str, facts: Facts) -> str:
+    if name == UNREACHABLE:
+        return f"start the server or take a snapshot of {facts.claim}, or set accept={name} to delete it unchecked"
+    return f"save the data if you need it, then set accept={name} to discard it"
+
+
+def _role_refusal(facts: Facts) -> str:
+    topology, pod = facts.topology, facts.pod
+    if topology.expected == 1:
+        return f"{topology.cluster} has only one server, so there is no member to copy from: restore a backup instead"
+    if sum(member.role == "PRIMARY" for member in topology.members) > 1:
+        return "the group is in multi-primary mode: run set-topology with mode=single-primary first"
+    if topology.primary is None or topology.primary.pod not in topology.views:
+        return (
+            f"the group has no primary that responds ({topology.summary()}), so {pod} may hold the latest data: run "
+            "check-cluster"
+        )
+    if topology.primary.pod == pod:
+        return f"{pod} is the primary: run switch-primary first"
+    view = topology.views.get(pod)
+    if view and view.writable and any(member.id == view.own_id and member.role == "PRIMARY" for member in view.group):
+        return f"{pod} considers itself a primary, and clients may be writing to it: run check-cluster"
+    return ""
+
+
+def _quorum_refusals(facts: Facts) -> list[str]:
+    topology, pod, remaining = facts.topology, facts.pod, facts.remaining
+    majority = topology.expected // 2 + 1
+    unstable = [member for member in topology.members if member.pod != pod and member.pod not in remaining]
+    if unstable:
+        states = ", ".join(f"{member.pod or member.host} {_instability(member, facts)}" for member in unstable)
+        return [f"the quorum would be at risk, because {states}: wait until it is ONLINE or has left the group"]
+    if topology.member_in_pod(pod) is not None:
+        if len(remaining) >= majority:
+            return []
+        remedy = "run scale-cluster with servers=3 first" if topology.expected < 3 else "repair the other members first"
+        return [
+            f"the quorum would be at risk, because only {len(remaining)} of {topology.expected} servers would remain "
+            f"ONLINE and {majority} are required: {remedy}"
+        ]
+    # Rebuilding a server that is outside the group does not affect the quorum.
+    # Still refuse if most servers are unreachable, because they may have newer data than the reachable ones.
+    if len(topology.unreachable) >= majority:
+        return [
+            f"{', '.join(sorted(topology.unreachable))} do not respond and are a majority of the servers, so they may "
+            "hold newer data than the group: start one of them first"
+        ]
+    return []
+
+
+def _instability(member: Member, facts: Facts) -> str:
+    if member.state != "ONLINE":
+        return f"is {member.state}"
+    return "is being deleted" if member.pod in facts.leaving else "does not respond"
+
+
+def _donor_refusals(facts: Facts) -> list[str]:
+    """Return refusals if any possible donor differs from the primary, because MySQL picks the donor at random."""
+    reasons = [
+        f"{pod} could be the donor and would pass on {describe_gtids(gtids)} that the primary lacks: rebuild {pod} "
+        "first, or, if several members have such transactions, run STOP GROUP_REPLICATION on each of them first"
+        for pod, gtids in sorted(facts.errant.items())
+        if pod != facts.pod and gtids
+    ]
+    if differences := facts.donor_comparison.differences:
+        reasons.append(
+            f"the possible donors have diverged, and {facts.pod} could copy the wrong one: {'; '.join(differences)}. "
+            f"To repair the cluster, {ADVICE}"
+        )
+    return reasons

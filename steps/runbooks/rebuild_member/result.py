@@ -1,0 +1,132 @@
+"""Waits for a rebuilt member to rejoin the group, and verifies its data.
+
+The checks use SQL, because the pod becomes Ready before the operator has finished adding the member.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.held_gtids import held_gtids
+from steps.cluster.changes.rejoin import why_not_rejoined
+from steps.cluster.changes.restart_plan import Method, ServerInstance
+from steps.cluster.config import partial_revokes
+from steps.cluster.divergence import ADVICE, MemberComparison, compare_members
+from steps.cluster.operator.old_volumes import claim_of
+from steps.cluster.topology import Member, Topology
+from steps.cluster.waiting import ClusterSnapshot, wait_until
+from steps.core.errors import StepError, Temporary, VerdictFail
+from steps.core.polling import now, poll
+from steps.runbooks.rebuild_member import volume
+from steps.runbooks.rebuild_member.plan import NAME, describe_gtids
+from steps.runbooks.rebuild_member.survey import missing_on
+
+LOOK_SECONDS = 1.0
+COMPARE_SECONDS = 60.0
+"""Time to wait for a transaction in the rebuilt member's binary log that can be compared with the primary.
+
+A cloned server starts with an empty binary log, so at first there may be nothing to compare.
+"""
+
+_INSTANCES_SQL = "SELECT mysql_server_uuid, instance_name, address FROM mysql_innodb_cluster_metadata.instances"
+
+
+def stale_rows(rows: Iterable[Sequence[str]], member: Member, old_uuid: str) -> list[str]:
+    """Return the UUIDs of servers that used to run in the member's pod and are still in the cluster metadata.
+
+    Each item of `rows` contains a registered server's UUID, instance name and address.
+    """
+    return sorted(
+        uuid
+        for uuid, name, address in rows
+        if uuid != member.id
+        and (uuid == old_uuid or member.pod in (re.split("[.:]", name)[0], re.split("[.:]", address)[0]))
+    )
+
+
+def wait_for_member(
+    kube: Kube, cluster: str, pod: str, credentials: Credentials, *, claim_uid: str, old_uuid: str, seconds: float
+) -> Topology:
+    """Wait until a server on a new volume is ONLINE, has caught up and has replaced the old one in the metadata.
+
+    Raises:
+        TimedOut: That did not happen within `seconds`.
+    """
+    replaced = False
+
+    def unmet(snapshot: ClusterSnapshot) -> str:
+        nonlocal replaced
+        if not replaced:
+            # `snapshot` may have been read before the old volume claim was removed, and still show the old server.
+            # Poll once more after the old volume claim has disappeared, to get a fresh snapshot.
+            replaced = volume.old_claim(kube, pod, claim_uid) is None
+            return f"{pod} is starting" if replaced else f"the old claim {claim_of(pod)} has not been removed yet"
+        if missing := why_not_rejoined(snapshot, ServerInstance(pod), Method.POD, credentials):
+            return missing
+        primary, member = _primary_and_member(snapshot.topology, pod)
+        if member.id == old_uuid:
+            raise StepError(
+                f"{pod} has a new claim but still reports its old server UUID {old_uuid}, so its old data was not "
+                "erased. Check how the storage class provisions volumes, and whether the claim template sets "
+                "volumeName or dataSource."
+            )
+        with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+            stale = stale_rows(query(connection, _INSTANCES_SQL), member, old_uuid)
+        return f"the cluster metadata still lists the old server of {pod} ({', '.join(stale)})" if stale else ""
+
+    goal = f"{cluster}: {pod} is ONLINE on a new volume and in the metadata"
+    advice = (
+        "The operator keeps trying to add the member. Check the pod's events and the operator's log, and run "
+        f"check-cluster later. A new run of {NAME} would delete the new volume and start over."
+    )
+    return wait_until(
+        kube, cluster, credentials, unmet, what=goal, deadline=now() + seconds, interval=LOOK_SECONDS, advice=advice
+    ).topology
+
+
+def copy_partial_revokes(topology: Topology, pod: str, credentials: Credentials) -> None:
+    """Enable `partial_revokes` on the member if it is enabled on the primary.
+
+    The member lost its persisted variables together with its old volume.
+    """
+    primary, member = _primary_and_member(topology, pod)
+    if partial_revokes.is_enabled(primary.address, credentials):
+        partial_revokes.enable(member.address, credentials)
+
+
+def verify(topology: Topology, pod: str, credentials: Credentials) -> MemberComparison:
+    """Verify that the rebuilt member has no errant transactions and has not diverged from the primary.
+
+    The member must already have caught up.
+
+    Raises:
+        VerdictFail: The members differ.
+        StepError: The member's transactions could not be compared.
+    """
+    primary, member = _primary_and_member(topology, pod)
+    failure = f"{pod} was rebuilt and is ONLINE, so Routers send reads to it, but"
+    if errant := missing_on(primary, held_gtids(member.address, pod, credentials), credentials):
+        raise VerdictFail(
+            f"{failure} it has {describe_gtids(errant)} that the primary lacks. Run check-cluster to see whether "
+            f"other members also have these transactions, and run {NAME} for each such member."
+        )
+    for _ in poll(COMPARE_SECONDS, interval=5.0):
+        comparison = compare_members(topology, credentials)
+        if comparison.differences:
+            raise VerdictFail(f"{failure} {comparison.summary()}. To repair the cluster, {ADVICE}.")
+        if {pod, primary.pod} <= set(comparison.compared):
+            return comparison
+    raise StepError(
+        f"{failure} it could not be compared with the primary: {comparison.summary()}. Run check-cluster after the "
+        "cluster has committed a transaction."
+    )
+
+
+def _primary_and_member(topology: Topology, pod: str) -> tuple[Member, Member]:
+    member = topology.member_in_pod(pod)
+    if topology.primary is None or member is None:
+        raise Temporary(f"The group has no primary, or {pod} has left it: {topology.summary()}.")
+    return topology.primary, member

@@ -1,0 +1,27 @@
+"""The declaration of `rebuild-member`."""
+
+from steps.core.runbook import PREFLIGHT, REPAIR, REPAIR_PRIORITY, Declaration, Disruption
+
+RUNBOOK = Declaration(
+    name="rebuild-member",
+    lock=REPAIR,
+    limited=False,
+    priority=REPAIR_PRIORITY,
+    changes=("data",),
+    disruptions={"rebuild-member": Disruption.RESTART},
+    rollback="steps.runbooks.rebuild_member.volume:report_unfinished",
+    dry_run=PREFLIGHT,
+    approval=True,
+    account="tiphys-rebuilds",
+)
+
+STEPS = {
+    "rebuild-member": (
+        "steps.runbooks.rebuild_member.step:rebuild_member",
+        "Replace a secondary's data with the group's.",
+    ),
+    "rebuild-preflight": (
+        "steps.runbooks.rebuild_member.step:rebuild_preflight",
+        "Check that a member may be rebuilt.",
+    ),
+}

@@ -1,0 +1,115 @@
+"""Reads the facts on which the safety checks of a rebuild are based. Nothing is changed."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.pods import is_terminating, name_of
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import held_gtids
+from steps.cluster.divergence import MemberComparison, compare_members
+from steps.cluster.health.read_facts import beyond_primary
+from steps.cluster.locks.hold import lock_refusals
+from steps.cluster.locks.record import ClusterLock, read_annotation
+from steps.cluster.operator.old_volumes import claim_of
+from steps.cluster.topology import Member, Topology, server_addresses
+from steps.cluster.waiting import ClusterSnapshot, read_cluster
+from steps.core.errors import StepError
+from steps.runbooks.rebuild_member import volume
+from steps.runbooks.rebuild_member.plan import Facts, donors
+
+
+def read_facts(
+    kube: Kube, cluster: str, pod: str, workflow: str, credentials: Credentials, known: GtidSet | None = None
+) -> Facts:
+    """Read the group's state, the member's volume claim and the GTID sets.
+
+    Binary logs are not compared here, because that is slow. See :func:`with_comparisons`.
+
+    Args:
+        known: Transactions that an earlier check found to be errant on the member.
+    """
+    claim = volume.find_claim(kube, pod)
+    obstacles = volume.claim_refusals(kube, pod, claim)
+    snapshot = read_cluster(kube, cluster, credentials)
+    topology = snapshot.topology
+    silence = "" if pod in topology.views else topology.unreachable.get(pod, "its pod does not exist")
+    errant = {}
+    if (primary := topology.primary) is not None and primary.pod in topology.views:
+        for donor in donors(topology, pod):
+            if donor.id != primary.id and donor.pod in topology.views:
+                errant[donor.pod] = missing_on(primary, held_gtids(donor.address, donor.pod, credentials), credentials)
+        if not silence:
+            try:
+                held = held_gtids(server_addresses(snapshot.servers)[pod], pod, credentials)
+            except StepError as error:
+                silence = str(error)
+            else:
+                # If an earlier check found a transaction to be errant, do not wait for it to reach the primary.
+                known = held & (known or GtidSet())
+                errant[pod] = known | missing_on(primary, held - known, credentials)
+    return Facts(
+        topology=topology,
+        pod=pod,
+        claim=claim_of(pod),
+        claim_uid=str(claim["metadata"]["uid"]) if claim else "",
+        claim_deleted=claim is not None and is_terminating(claim),
+        leaving=[name_of(server) for server in snapshot.servers if is_terminating(server)],
+        obstacles=[*_cluster_refusals(snapshot, pod, workflow), *obstacles],
+        # Keep only the error's first sentence, because the driver appends advice to its timeout message.
+        silence=" ".join(silence.split()).partition(". ")[0],
+        errant=errant,
+    )
+
+
+def with_comparisons(kube: Kube, facts: Facts, credentials: Credentials) -> Facts:
+    """Return `facts` with the results of two comparisons of recent transactions.
+
+    The possible donors are compared with each other, and the member to rebuild is compared with the primary.
+    """
+    topology, pod = facts.topology, facts.pod
+    primary = topology.primary
+    if primary is None or primary.pod == pod:
+        return facts
+    facts = replace(facts, donor_comparison=_compare(topology, donors(topology, pod), credentials))
+    if facts.silence:
+        return facts
+    # Take the member's address from its pod, because the member may have left the group.
+    # A server's binary log is readable even if the server is outside the group.
+    address = server_addresses(kube.servers(topology.cluster)).get(pod, "")
+    own = replace(primary, id=topology.views[pod].own_id, role="", pod=pod, address=address)
+    return replace(facts, own_comparison=_compare(topology, (primary, own), credentials))
+
+
+def missing_on(primary: Member, gtids: GtidSet, credentials: Credentials) -> GtidSet:
+    """Return the transactions in `gtids` that the primary still lacks after a short wait for in-flight commits."""
+    with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+        return GtidSet.parse(beyond_primary(connection, str(gtids)))
+
+
+def rollback_waiting_for(cluster: Object, pod: str) -> ClusterLock | None:
+    """Return the cluster lock if its run has failed and its rollback waits for `pod`. A rebuild may take it over."""
+    lock = read_annotation(cluster)
+    return lock if lock is not None and pod in lock.waiting_for else None
+
+
+def _compare(topology: Topology, members: tuple[Member, ...], credentials: Credentials) -> MemberComparison:
+    if len(members) < 2:
+        return MemberComparison()
+    return compare_members(Topology(topology.cluster, len(members), members), credentials)
+
+
+def _cluster_refusals(snapshot: ClusterSnapshot, pod: str, workflow: str) -> list[str]:
+    # The operator's pending operations block the rebuild, except for operations on the member to rebuild.
+    pending = replace(
+        snapshot.pending,
+        unregistered=tuple(name for name in snapshot.pending.unregistered if name != pod),
+        unfinished=tuple(name for name in snapshot.pending.unfinished if name != pod),
+    )
+    locked = [] if rollback_waiting_for(snapshot.cluster, pod) else lock_refusals(snapshot.cluster, workflow)
+    reasons = [*locked, *pending.reasons()]
+    if is_terminating(snapshot.cluster):
+        reasons.append(f"{snapshot.topology.cluster} is being deleted, so no new server would start")
+    return reasons

@@ -1,0 +1,178 @@
+"""Copies the recovered tables from the scratch server to the live cluster through a temporary dump, and checks them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from typing import Any
+
+from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.catalog.listing import OPERATOR_REQUESTS
+from steps.backups.catalog.manifest import MANIFEST
+from steps.backups.comparison.checksums import checksum_again, checksum_snapshot
+from steps.backups.comparison.inventory import read_inventory
+from steps.backups.dumping.dump import DumpOptions, write_dump
+from steps.backups.dumping.memory import BYTES_PER_CHUNK, MEMORY_MIB, plan_memory
+from steps.backups.dumping.snapshot import take_snapshot
+from steps.backups.dumps.metadata import RestorePlan, read_plan
+from steps.backups.dumps.row_reader import SESSION_SQL
+from steps.backups.dumps.server_schema import Selection
+from steps.backups.dumps.source import S3Source
+from steps.backups.encryption import Keyring
+from steps.backups.loading.load import RestoreOutputs, restore_from
+from steps.backups.loading.missing import MissingObjects
+from steps.backups.loading.rows import Target
+from steps.backups.swap.replace import Hooks
+from steps.backups.swap.staging import TemporaryNames, relocated_plan
+from steps.clients.mysql.connection import query
+from steps.clients.s3.bucket import Bucket
+from steps.clients.s3.inventory import abort_upload, delete_objects, list_uploads
+from steps.cluster.restores.state import Restore
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.core.rate_limit import RateLimiter
+from steps.core.report.text import join_names
+from steps.runbooks.recover_table.before_swap import prepare_child_keys, raise_counters
+from steps.runbooks.recover_table.request import NAME, Request
+
+PARALLEL = 4
+
+
+@dataclass(frozen=True)
+class TemporaryDump:
+    """A dump of the recovered tables. It is outside `backups/`, so it is never treated as a backup."""
+
+    bucket: Bucket
+    namespace: str
+    workflow: str
+
+    @property
+    def prefix(self) -> str:
+        return f"runs/{self.workflow}/{NAME}.{self.namespace}/"
+
+    @property
+    def source(self) -> S3Source:
+        return S3Source(self.bucket, self.prefix)
+
+    @property
+    def _name(self) -> str:
+        return f"{NAME}.{self.namespace}.{self.workflow}"
+
+    def is_complete(self) -> bool:
+        return bool(self.bucket.keys(self.prefix + MANIFEST))
+
+    def write(self, scratch: Target, cluster: str, request: Request) -> None:
+        """Dump the requested tables, encrypted like a backup. The files of an interrupted attempt are deleted first."""
+        self.delete()
+        budget = plan_memory(MEMORY_MIB, PARALLEL)
+        self.bucket.part_bytes = budget.part_bytes
+        what = "the scratch server"
+        keyring = Keyring.read(os.environ)
+        options = DumpOptions(
+            self._name,
+            cluster,
+            self.namespace,
+            what,
+            _selection(request),
+            frozenset(),
+            BYTES_PER_CHUNK,
+            keyring=keyring,
+        )
+        with take_snapshot(scratch.host, scratch.port, scratch.credentials, budget.readers, what=what) as snapshot:
+            write_dump(self.bucket, self.prefix, snapshot, options, sealed=True)
+
+    def delete(self) -> None:
+        if keys := self.bucket.keys(self.prefix):
+            # Delete the manifest before the data files, so that a partly deleted dump never looks complete.
+            self.bucket.delete(self.prefix + MANIFEST)
+            delete_objects(self.bucket, keys)
+            log("files-removed", prefix=self.prefix, files=len(keys))
+        # Also delete the marker for an unfinished encrypted dump, which an interrupted `write_dump` leaves behind.
+        self.bucket.delete(f"{OPERATOR_REQUESTS}/{self._name}")
+        for upload in list_uploads(self.bucket, self.prefix):
+            abort_upload(self.bucket, upload)
+
+
+def _selection(request: Request) -> Selection:
+    return Selection(include=tuple(map(str, request.tables)), exclude_users=("*",))
+
+
+@dataclass(frozen=True)
+class Transfer:
+    """Loads the recovered tables from the completed temporary dump into the live cluster.
+
+    Attributes:
+        backup: The restore plan for the entire backup that the scratch server started from.
+    """
+
+    request: Request
+    plan: RecoveryPlan
+    backup: RestorePlan
+    scratch: Target
+    dump: TemporaryDump
+
+    def read_plan(self) -> RestorePlan:
+        return read_plan(self.dump.source, tables=self.request.tables)
+
+    def to_side_schemas(self, live: Target) -> RestoreOutputs:
+        """Load the recovered tables into new schemas, leaving out triggers and foreign keys to unrecovered tables."""
+        schemas = self.request.side_schemas
+        hooks = Hooks(check=lambda _state, _missing: self._check_rows(live, schemas))
+        return self._restore(live, relocated_plan(self.read_plan(), schemas), hooks, replace=False)
+
+    def swap(self, live: Target, lock: Callable[[], None]) -> RestoreOutputs:
+        """Load the tables into staging schemas, check them, call `lock`, and swap them in."""
+
+        def check(state: Restore, missing: MissingObjects) -> None:
+            self._check_rows(live, TemporaryNames(state).schemas)
+            raise_counters(live, state, self.request, self.plan, self.backup)
+            prepare_child_keys(live, state, self.request, missing)
+
+        return self._restore(live, self.read_plan(), Hooks(check, lock), replace=True)
+
+    def _restore(self, live: Target, plan: RestorePlan, hooks: Hooks, *, replace: bool) -> RestoreOutputs:
+        return restore_from(
+            self.dump.source,
+            live,
+            name=self.request.backup,
+            only=[],
+            replace=replace,
+            parallel=PARALLEL,
+            workflow=self.request.label(self.dump.workflow),
+            plan=plan,
+            hooks=hooks,
+        )
+
+    def _check_rows(self, live: Target, schemas: Mapping[str, str]) -> None:
+        """Raise StepError unless the tables in `schemas` have the same checksums as on the scratch server."""
+        with ExitStack() as stack:
+
+            def connect(target: Target, *statements: str) -> list[Any]:
+                connections = [stack.enter_context(target.session()) for _ in range(2)]
+                for connection in connections:
+                    for statement in (SESSION_SQL, *statements):
+                        query(connection, statement)
+                return connections
+
+            readers = connect(self.scratch, "START TRANSACTION READ ONLY")
+            inventory = read_inventory(readers[0], _selection(self.request))
+            tables = [inventory.rows_of(name) for name in inventory.tables if name[1:] in self.request.tables]
+            rows = sum(table.rows for table in inventory.tables.values())
+            expected = checksum_snapshot(readers, tables, RateLimiter(0), rows)
+            moved = [replace(item, table=replace(item.table, schema=schemas[item.table.schema])) for item in expected]
+            found = checksum_again(connect(live), moved)
+        equal = {
+            (own.table.schema, own.table.table)
+            for own, copy in zip(expected, found, strict=True)
+            # Compare the checksums but not the sizes, because a JSON value's stored size depends on its update history.
+            if not (own.error or copy.error) and {each[:3] for each in own.ranges} == {each[:3] for each in copy.ranges}
+        }
+        if wrong := [str(name) for name in self.request.tables if name not in equal]:
+            reasons = "".join(f" {item.error}." for item in (*expected, *found) if item.error)
+            raise StepError(
+                f"The copy of {join_names(wrong)} does not have the checksums that were computed on the scratch "
+                f"server.{reasons} Make sure that no client writes to the copy, and run recover-table again."
+            )
+        log("copy-checked", tables=len(tables), rows=sum(item.rows for item in expected))

@@ -1,0 +1,76 @@
+"""Abandons unfinished restores, so that the cluster can be backed up again. Live data is not changed."""
+
+from __future__ import annotations
+
+from steps.backups.loading import state as restore_state
+from steps.backups.loading.load import LOCK_SECONDS
+from steps.backups.loading.rows import Target
+from steps.backups.loading.stored_request import ANNOTATION
+from steps.backups.loading.unfinished import CLONED_ANNOTATION, FINISHED_ANNOTATION, read_unfinished
+from steps.backups.recovery.temporary_settings import put_back
+from steps.backups.swap.replace import discard
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.connection import query
+from steps.cluster.restores import recovery as recovery_state
+from steps.cluster.restores.scope import read_existing_objects
+from steps.cluster.restores.state import ENDED_PHASES, LOCK, REPLACE_PHASES, ROLLED_BACK, SCHEMA, read_restores
+from steps.core.errors import Refused, Temporary
+from steps.core.log import log
+
+
+def abandon_restores(kube: Kube, cluster: str, target: Target, backup: str, *, dry_run: bool) -> str:
+    """End the unfinished restores of `backup`, or all of them if it is ``latest``. Return a summary.
+
+    Staging schemas are dropped, and temporary server settings are reverted.
+
+    Raises:
+        Refused: The cluster has unfinished restores, but only of other backups.
+        Temporary: A restore is still running.
+    """
+    resource = kube.cluster(cluster)
+    with target.session() as connection:
+        for lock in () if dry_run else (recovery_state.LOCK, LOCK):
+            if not query(connection, "SELECT GET_LOCK(%s, %s)", [lock, LOCK_SECONDS])[0][0]:
+                raise Temporary(f"A restore is still running on {cluster}. Stop it before you abandon it.")
+        unfinished = read_unfinished(connection, resource)
+        if not unfinished:
+            return f"{cluster} has no unfinished restore."
+        found = [item for item in unfinished if backup in ("latest", item.backup, _name(item.backup))]
+        if not found:
+            raise Refused.because([f"the unfinished restore is of {unfinished[0].backup}. Set backup to that value"])
+        names = ", ".join(item.backup for item in found)
+        if dry_run:
+            return f"Abandon the restore of {names}, and keep the data of {cluster} as it is."
+        records = [item.record for item in found if item.record]
+        recovery = recovery_state.read_recovery(connection)
+        if not records:
+            # A recovery includes the load of its backup.
+            records = [
+                record
+                for record in read_restores(connection)
+                if record.phase not in ENDED_PHASES and _name(record.backup) == found[0].backup
+            ]
+        for record in records:
+            with restore_state.local_infile(connection, record):
+                pass  # The context manager disables `local_infile` on exit, in case a killed load left it enabled.
+            staged = record.phase in REPLACE_PHASES
+            if staged and not restore_state.is_swapped(record, read_existing_objects(connection)):
+                discard(connection, target, record)
+            restore_state.save_value(connection, record, "failure", "Abandoned.")
+            restore_state.enter_phase(connection, record, ROLLED_BACK)
+        if recovery and not recovery.done:
+            put_back(target, recovery)
+            query(connection, f"DELETE FROM {SCHEMA}.recovery")
+    annotations = resource["metadata"].get("annotations") or {}
+    if CLONED_ANNOTATION in annotations and FINISHED_ANNOTATION not in annotations:
+        kube.annotate("innodbclusters", cluster, {FINISHED_ANNOTATION: "abandoned"})
+    if ANNOTATION in annotations:
+        kube.annotate("innodbclusters", cluster, {ANNOTATION: None})
+    summary = f"The restore of {names} was abandoned."
+    if any(item.partial_data for item in found):
+        log("warning-given", message=f"{summary} The next backup will copy the data of {cluster}, which is incomplete.")
+    return summary
+
+
+def _name(place: str) -> str:
+    return place.rstrip("/").rpartition("/")[2]

@@ -1,0 +1,177 @@
+"""The `clone-backup` step, and the part of the `restore` step that runs after the clone."""
+
+from __future__ import annotations
+
+import os
+from contextlib import closing
+from dataclasses import asdict, replace
+from datetime import UTC, datetime
+
+import click
+
+from steps.backups.binlogs.replay.plan import RecoveryPlan
+from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.listing import parse_time
+from steps.backups.like import like
+from steps.backups.loading.disabled_events import disable_events, list_disabled
+from steps.backups.loading.grants import allow_partial_revokes
+from steps.backups.loading.load import RestoreOutputs
+from steps.backups.loading.rows import Target
+from steps.backups.loading.settings_plan import with_variables
+from steps.backups.loading.stored_request import mark_new_cluster
+from steps.backups.physical.seeding.baseline import continuing, read_baseline
+from steps.backups.physical.seeding.choice import NewCluster, open_backup
+from steps.backups.physical.seeding.seed import seed
+from steps.backups.recovery import run as recovery
+from steps.backups.recovery import temporary_settings
+from steps.backups.recovery.replay_settings import source_values
+from steps.clients.kube import client
+from steps.clients.kube.client import Object
+from steps.clients.mysql.connection import query
+from steps.clients.mysql.option_file import same_value, settings_of
+from steps.clients.mysql.prepared_xa import announce_prepared
+from steps.clients.s3.bucket import Bucket
+from steps.cluster import tls
+from steps.cluster.restores.recovery import RecoveryState, read_recovery
+from steps.cluster.spec.copy import separate_keyring
+from steps.cluster.spec.innodbcluster import (
+    CREATED_BY_ANNOTATION,
+    DEFAULT_REQUEST,
+    KEEP,
+    QUANTITY,
+    SETTINGS,
+    VERSION,
+    ClusterRequest,
+    new_cluster,
+    new_password,
+    root_secret,
+)
+from steps.core.declare import option, step, target_options
+from steps.core.errors import Refused
+from steps.core.termination import fail_on_sigterm
+from steps.runbooks.restore import request
+from steps.runbooks.restore.create_copy import checked_copy
+
+
+@step("clone-backup")
+@target_options
+@request.backup
+@like
+@option("--servers", type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers.")
+@option("--routers", type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers.")
+@option("--storage", type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
+@option("--version", type=VERSION, default=None, help="MySQL version. If empty, the backup's version is used.")
+@option("--mycnf", type=SETTINGS, default=None, help="Server settings, which are added to those of the backup.")
+@option("--environment", type=click.Choice(["test", "production", KEEP]), default=KEEP, help="Purpose of the cluster.")
+@option(
+    "--drills",
+    type=click.Choice(["allowed", "forbidden", KEEP]),
+    default=KEEP,
+    help="Whether drills may inject faults.",
+)
+def clone_backup(
+    namespace: str,
+    cluster: str,
+    backup: str,
+    like: str | None,
+    servers: int,
+    routers: int,
+    storage: str,
+    version: str | None,
+    mycnf: str | None,
+    environment: str,
+    drills: str,
+) -> None:
+    """Create a cluster of one server that clones a physical backup from this step's pod.
+
+    Nothing is created if the version, platform, settings or volume size is incompatible with the backup. A retry
+    restarts the clone in the same cluster. Afterwards, the restore step replays binlogs, starts the event scheduler and
+    adds servers.
+    """
+    kube, run = client.connect(namespace), os.environ.get("TIPHYS_WORKFLOW", "")
+    requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
+    with closing(Bucket.from_environment(connections=16)) as bucket, fail_on_sigterm(), read_lease(bucket, backup, run):
+        opened = open_backup(bucket, backup)
+
+        def build() -> tuple[Object, Object]:
+            wanted, source = NewCluster(kube, bucket, cluster, requested, like).plan(opened)
+            resource = checked_copy(kube, cluster, source, wanted, 1) if source else new_cluster(cluster, wanted)
+            if source and source.name == cluster:
+                # Do not share the keyring, because a source cluster of the same name may run in another namespace.
+                # The new cluster does not need the source cluster's encryption keys to clone the backup.
+                separate_keyring(resource["spec"], cluster)
+            # This call raises Refused if later steps would be unable to verify the cluster's certificates.
+            tls.trust_for(kube, resource)
+            if run:
+                resource["metadata"].setdefault("annotations", {})[CREATED_BY_ANNOTATION] = run
+            mark_new_cluster(resource)
+            return resource, root_secret(cluster, new_password())
+
+        seed(kube, opened, cluster, build)
+
+
+def finish_clone(
+    target: Target,
+    cluster: Object,
+    plan: RecoveryPlan | None,
+    *,
+    workflow: str,
+    accept_missing: bool,
+    keep_events_disabled: bool,
+    later_settings: dict[str, str],
+) -> RestoreOutputs:
+    """Replay the binlogs in `plan`, if any, on a cluster that has cloned a backup. Then start the event scheduler.
+
+    The scheduler stays off if the cluster's `mycnf` turns it off.
+
+    Raises:
+        Refused: An earlier run restored the cluster to a different point in time. Also raised if `plan` is None
+            but an earlier run left a binlog replay unfinished.
+    """
+    runs_events = same_value(settings_of(cluster["spec"].get("mycnf", "")).get("event_scheduler", "ON"), "ON")
+    with target.session() as connection:
+        baseline, state = read_baseline(connection), read_recovery(connection)
+        age = datetime.now(UTC) - parse_time(cluster["metadata"]["creationTimestamp"])
+        name, gtids, seconds = baseline.place, baseline.instance.gtid_executed, round(age.total_seconds(), 3)
+        outputs = RestoreOutputs(name, 0, seconds, seconds, gtids, "taken-over", "", "aes-gcm", "complete", "")
+        if state and state.done:
+            outputs = RestoreOutputs(**state.outputs)
+            if outputs.last_gtid != _last_gtid(plan and continuing(plan, baseline)) and state.workflow != workflow:
+                raise Refused.because(["this cluster was already restored to another point. Use a new cluster name"])
+        elif plan:
+            if state is None:
+                state = RecoveryState(backup=name, workflow=workflow, settings={}, outputs=asdict(outputs))
+                state.source_values = source_values(connection, with_variables(baseline, later_settings))
+                if later_settings.get("partial_revokes") == "ON":
+                    allow_partial_revokes(target)
+                temporary_settings.remember(connection, state, [*recovery.SETTINGS, *state.source_values])
+                # The event scheduler was turned off for the clone, so turn it back on after the binlog replay.
+                if runs_events:
+                    temporary_settings.forget(state, ["event_scheduler"])
+                    state.settings["event_scheduler"] = "ON"
+                state.save(connection)
+            outputs = recovery.recover(
+                target,
+                continuing(plan, baseline),
+                workflow=workflow,
+                accept_missing=accept_missing,
+                keep_events_disabled=keep_events_disabled,
+            )
+        elif state and state.settings:
+            raise Refused.because(["this cluster has an unfinished recovery. Run it with the same target as before"])
+        else:
+            state = state or RecoveryState(backup=name, workflow=workflow, settings={})
+            if keep_events_disabled:
+                disable_events(connection, target, state)
+            disabled, prepared = list_disabled(connection, state), announce_prepared(connection)
+            outputs = replace(outputs, disabled_events=disabled, prepared_xa=prepared)
+            replace(state, outputs=asdict(outputs), workflow=workflow, done=True).save(connection)
+    with target.session() as connection:
+        query(connection, "RESET PERSIST IF EXISTS event_scheduler")
+        if runs_events:
+            query(connection, "SET GLOBAL event_scheduler = ON")
+    return outputs
+
+
+def _last_gtid(plan: RecoveryPlan | None) -> str:
+    return str(plan.last.gtid) if plan and plan.last else ""

@@ -1,0 +1,148 @@
+"""The `create-copy` step, which creates a restore's InnoDBCluster from the spec that the `like` parameter selects."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+
+import click
+
+from steps.backups.like import LIKE_ANNOTATION, SERVERS_ANNOTATION, earlier_copy, like, read_source, sized_like
+from steps.backups.loading.stored_request import mark_new_cluster
+from steps.clients.kube import client
+from steps.clients.kube.client import Kube, Object
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.operator.old_volumes import describe_old_data, leftover_claims
+from steps.cluster.spec.copy import copy_of, differences
+from steps.cluster.spec.innodbcluster import (
+    CREATED_BY_ANNOTATION,
+    DEFAULT_REQUEST,
+    KEEP,
+    QUANTITY,
+    SETTINGS,
+    VERSION,
+    ClusterRequest,
+    my_cnf,
+    new_password,
+    root_secret,
+    secret_name,
+)
+from steps.cluster.spec.quota import fit_quota
+from steps.cluster.spec.references import missing_objects, references
+from steps.cluster.spec.source import SourceSpec
+from steps.cluster.tls import trust_for
+from steps.core.declare import option, step, target_options
+from steps.core.errors import Refused
+from steps.core.log import log
+from steps.runbooks.restore import request
+from steps.runbooks.restore.certificates import certificate_problem, choose_secrets
+
+
+@step("create-copy")
+@target_options
+@request.backup
+@like
+@option("--servers", type=click.IntRange(1, 9), default=DEFAULT_REQUEST.servers, help="Final number of servers.")
+@option("--start-with", type=click.IntRange(1, 9), default=1, help="Number of servers while the backup is loaded.")
+@option("--routers", type=click.IntRange(0, 9), default=DEFAULT_REQUEST.routers, help="Number of MySQL Routers.")
+@option("--storage", type=QUANTITY, default=DEFAULT_REQUEST.storage, help="Volume size of each server.")
+@option("--version", type=VERSION, default=None, help="MySQL version. If empty, the operator's default is used.")
+@option("--mycnf", type=SETTINGS, default=None, help="Server settings that replace those of the source.")
+@option(
+    "--environment",
+    type=click.Choice(["test", "production", KEEP]),
+    default=KEEP,
+    help="Purpose of the cluster. Use keep to copy the value from the source cluster.",
+)
+@option(
+    "--drills",
+    type=click.Choice(["allowed", "forbidden", KEEP]),
+    default=KEEP,
+    help="Whether drills may inject faults. With keep, the value is copied from the source cluster, unless the "
+    "new cluster is a production cluster. In that case, drills are forbidden.",
+)
+def create_copy(
+    namespace: str,
+    cluster: str,
+    backup: str,
+    like: str | None,
+    servers: int,
+    start_with: int,
+    routers: int,
+    storage: str,
+    version: str | None,
+    mycnf: str | None,
+    environment: str,
+    drills: str,
+) -> None:
+    """Create an InnoDBCluster with the spec of a backup's source or of another cluster.
+
+    Nothing is created if the spec refers to a missing object, or if the server certificate is not valid for the new
+    pods. This step does not wait for the servers to start. deploy-cluster does that afterwards.
+    """
+    if not like:
+        return
+    kube = client.connect(namespace)
+    if (existing := kube.find("innodbclusters", cluster)) is not None:
+        earlier_copy(existing)
+        log("cluster-unchanged", cluster=cluster)
+        return
+    bucket = Bucket.from_environment(connections=4)
+    try:
+        found = request.resolve(
+            kube, bucket, cluster=cluster, backup=backup, from_cluster=None, schemas=None, tables=None
+        )
+        source = read_source(kube, like, found.source, found.name)
+    finally:
+        bucket.close()
+    requested = ClusterRequest(servers, routers, version or "", mycnf or "", storage, environment, drills)
+    create(kube, cluster, source, sized_like(source, requested), start_with)
+
+
+def create(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
+    """Create an InnoDBCluster from the source's spec, along with its root Secret. Return the created resource.
+
+    Raises:
+        Refused: The cluster would be unable to start. Nothing was created.
+    """
+    resource = checked_copy(kube, cluster, source, wanted, start_with)
+    spec = resource["spec"]
+    if leftover := leftover_claims(kube, cluster, start_with):
+        log("warning-given", message=describe_old_data(cluster, leftover))
+    if kube.find("secrets", secret_name(cluster)) is None:
+        kube.create("secrets", root_secret(cluster, new_password()))
+        log("secret-created", secret=secret_name(cluster))
+    fit_quota(kube, resource)
+    mark_new_cluster(resource)
+    created = kube.create("innodbclusters", resource)
+    uses = [f"{kind} {name}" for kind, name in references(spec, optional=True)]
+    log("cluster-created", cluster=cluster, servers=start_with, routers=wanted.routers, like=source.name, uses=uses)
+    if changed := differences(spec, created["spec"], depth=2):
+        log(
+            "warning-given",
+            message=f"The API server removed or changed these fields of {cluster}: {', '.join(changed)}. The "
+            "operator's CRD may be older than the source's, or an admission webhook may have changed them.",
+        )
+    return created
+
+
+def checked_copy(kube: Kube, cluster: str, source: SourceSpec, wanted: ClusterRequest, start_with: int) -> Object:
+    """Return the InnoDBCluster to create. Raise Refused if that cluster would be unable to start."""
+    resource = copy_of(source, cluster, replace(wanted, servers=start_with), my_cnf(wanted.mycnf))
+    resource["metadata"]["annotations"] = {LIKE_ANNOTATION: source.name, SERVERS_ANNOTATION: str(wanted.servers)}
+    if run := os.environ.get("TIPHYS_WORKFLOW"):
+        resource["metadata"]["annotations"][CREATED_BY_ANNOTATION] = run
+    spec, problems = resource["spec"], []
+    if not spec["tlsUseSelfSigned"]:
+        choose_secrets(kube, spec, source.name, cluster)
+        problems.append(certificate_problem(kube, spec, cluster, wanted.servers))
+    if missing := missing_objects(kube, spec):
+        problems.insert(0, f"create {', '.join(missing)} in namespace {kube.namespace}")
+    if problems := [problem for problem in problems if problem]:
+        raise Refused(
+            f"{cluster} cannot start with the spec of {source.name}, so nothing was created. Fix the following and "
+            f"retry the restore: {'; '.join(problems)}."
+        )
+    # This call raises Refused if later steps would be unable to verify the cluster's certificates.
+    trust_for(kube, resource)
+    return resource

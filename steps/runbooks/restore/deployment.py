@@ -1,0 +1,86 @@
+"""Pure functions that choose the size and settings of the cluster that a restore deploys."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from steps.backups.dumps.metadata import RestorePlan
+from steps.backups.like import earlier_copy, sized_like
+from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy
+from steps.clients.kube.client import Object
+from steps.clients.mysql.option_file import settings_of
+from steps.cluster.policy.production import is_production
+from steps.cluster.spec.copy import lacking, spec_for
+from steps.cluster.spec.innodbcluster import ENVIRONMENT_LABEL, ClusterRequest, my_cnf, new_cluster
+from steps.cluster.spec.source import SourceSpec
+from steps.core.errors import BadParameters
+
+
+@dataclass(frozen=True)
+class Deployment:
+    """The parameters for the steps that deploy the cluster.
+
+    Attributes:
+        request: The parameters of deploy-cluster.
+        overrides: The settings that create-copy applies to the copied mycnf.
+        not_copied: Parts of the source's InnoDBCluster that the cluster will lack.
+    """
+
+    request: ClusterRequest
+    overrides: str = ""
+    not_copied: Sequence[str] = ()
+    warning: str = ""
+
+
+def plain_cluster(
+    plan: RestorePlan, cluster: str, wanted: ClusterRequest, existing: Object | None, *, replay: bool
+) -> Deployment:
+    """Return the deployment parameters for a restore that does not copy a cluster spec (`like` is not set)."""
+    request = replace(wanted, mycnf=settings_to_deploy(plan, wanted.mycnf, existing, replay=replay))
+    if existing is not None:
+        return Deployment(request)
+    try:
+        source = SourceSpec.parse(plan.cluster_spec, plan.place)
+    except BadParameters:
+        # Only warn if the backup has no valid cluster spec, because the spec is required only for `like=backup`.
+        return Deployment(
+            request,
+            warning=f"{cluster} will not have the storage, resources, mycnf, TLS, placement or service account of the "
+            "backup's source, and the backup does not record them. Set like=CLUSTER to copy them from a live cluster.",
+        )
+    lacks = lacking(source, new_cluster(cluster, request))
+    sentences = [f"{cluster} will lack these parts of {source.name}: {', '.join(lacks)}."] if lacks else []
+    if is_production({ENVIRONMENT_LABEL: source.environment}):
+        sentences.append(f"{source.name} is a production cluster, but by default {cluster} allows drills.")
+    warning = " ".join([*sentences, f"Set like=backup to reproduce {source.name}."]) if sentences else ""
+    return Deployment(request, not_copied=[*lacks, *source.omitted], warning=warning)
+
+
+def new_copy(
+    plan: RestorePlan, cluster: str, wanted: ClusterRequest, source: SourceSpec, *, replay: bool
+) -> Deployment:
+    """Return the deployment parameters for a cluster that create-copy will create.
+
+    Raises:
+        Refused: A copied or requested server setting conflicts with one that the restore needs.
+    """
+    spec, omitted = spec_for(source, cluster)
+    overrides = new_cluster_settings(plan, wanted.mycnf, replay=replay, copied=spec.get("mycnf", ""))
+    warning = (
+        f"These parts of {source.name} are not copied to {cluster}, because they belong to one cluster or may contain "
+        f"secrets: {', '.join(omitted)}. Add those that you need after the restore."
+    )
+    return Deployment(replace(sized_like(source, wanted), mycnf=""), overrides, omitted, warning if omitted else "")
+
+
+def resumed_copy(existing: Object, wanted: ClusterRequest) -> Deployment:
+    """Return the deployment parameters for a cluster that an interrupted restore created.
+
+    Raises:
+        Refused: The existing cluster was not created by a restore that used the `like` parameter.
+    """
+    copy = earlier_copy(existing)
+    applied = settings_of(my_cnf(wanted.mycnf)).items() <= settings_of(copy.spec.get("mycnf", "")).items()
+    # If the requested `mycnf` differs from the cluster's settings, pass it on so that deploy-cluster refuses it.
+    return Deployment(replace(sized_like(copy, wanted), mycnf="" if applied else wanted.mycnf))

@@ -1,0 +1,1 @@
+"""Restores a physical backup into a new cluster through the operator's `initDB.clone`."""

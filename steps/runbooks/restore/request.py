@@ -1,0 +1,184 @@
+"""Defines the options that select a backup and the objects to restore, and looks the backup up in S3."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import click
+
+from steps.backups.catalog.foreign_dumps import BACKUP, find_foreign, is_foreign
+from steps.backups.catalog.listing import find_backup, parse_backup, read_catalog, read_head
+from steps.backups.catalog.partial_backups import best_of_latest, log_choice
+from steps.backups.dumps.layout import InvalidDump, backup_prefix
+from steps.backups.dumps.source import S3Source
+from steps.backups.loading.rows import Target
+from steps.backups.loading.stored_request import ANNOTATION, CHOSEN, Parameters, decode
+from steps.backups.loading.unfinished import UnfinishedRestore, continued_backup, read_unfinished
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.pods import name_of
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.cluster.credentials import root_credentials
+from steps.cluster.restores.scope import parse_tables
+from steps.cluster.spec.source import lookup
+from steps.cluster.topology import read_topology
+from steps.core.declare import option
+from steps.core.errors import BadParameters
+from steps.core.parameters import CLUSTER_NAME, Text
+
+SCHEMA_NAMES = Text("names of schemas, separated by commas", "A-Za-z0-9_,$-", 2000, form="names")
+TABLE_NAMES = Text("schema.table, several separated by commas", "A-Za-z0-9_,.$-", 2000, form="names")
+
+backup = option(
+    "--backup",
+    required=True,
+    type=BACKUP,
+    help="Name of the backup, or latest for the cluster's newest backup. For a dump made by another tool, "
+    "use mysqlbackup/NAME (a MySQLBackup of the operator) or s3://BUCKET/FOLDER/.",
+)
+from_cluster = option(
+    "--from-cluster",
+    type=CLUSTER_NAME,
+    default=None,
+    help="Cluster that backup=latest refers to. If empty, it is the cluster that is being restored.",
+)
+schemas = option(
+    "--schemas",
+    type=SCHEMA_NAMES,
+    default=None,
+    help="Schemas to restore, separated by commas. If both schemas and tables are empty, everything is restored, "
+    "including accounts and grants.",
+)
+tables = option(
+    "--tables",
+    type=TABLE_NAMES,
+    default=None,
+    help="Tables to restore (schema.table), separated by commas. Their triggers are restored, too.",
+)
+invisible_key = option(
+    "--invisible-key",
+    type=click.BOOL,
+    default=False,
+    help="Give tables without a key an invisible primary key. Otherwise, a backup with such tables is refused.",
+)
+accept_missing = option(
+    "--accept-missing",
+    type=click.BOOL,
+    default=False,
+    help="Succeed even if the server refuses some objects of the backup, or if they conflict with skipped transactions "
+    "or excluded tables. These objects are always listed in the result.",
+)
+keep_events_disabled = option(
+    "--keep-events-disabled",
+    type=click.BOOL,
+    default=False,
+    help="Restore scheduled events in the disabled state, so that none of them deletes or changes the restored rows.",
+)
+abandon = option(
+    "--abandon",
+    type=click.BOOL,
+    default=False,
+    help="Give up the unfinished restore of this backup and keep the data as it is, so that the cluster can be backed "
+    "up again. With backup=latest, every unfinished restore is abandoned.",
+)
+
+
+@dataclass(frozen=True)
+class RestoreRequest:
+    """A located backup and the objects to restore from it.
+
+    Attributes:
+        name: The folder name of a Tiphys backup, or else the reference as the user gave it.
+        ours: Whether the backup is under `backups/` in the configured bucket.
+        schemas: Selected schemas. If this and `tables` are empty, everything is restored.
+        tables: Selected tables, as (schema, table).
+        left_out: The backup's `include` and `exclude` patterns. Empty for a complete backup.
+    """
+
+    source: S3Source
+    name: str
+    ours: bool
+    schemas: list[str]
+    tables: Sequence[tuple[str, str]]
+    left_out: str = ""
+
+
+def check_options(backup: str, from_cluster: str | None) -> None:
+    """Raise BadParameters if from-cluster is combined with a backup other than ``latest``."""
+    if from_cluster and backup != "latest":
+        raise BadParameters(f"from-cluster={from_cluster} can only be used with backup=latest, but backup is {backup}")
+
+
+def check_abandon(abandon: bool, create: bool) -> None:
+    if abandon and create:
+        raise BadParameters("abandon=true applies only to an existing cluster. Omit create.")
+
+
+def current_primary(kube: Kube, resource: Object | None) -> Target | None:
+    """Return the primary of a cluster if it exists and has one. This neither waits nor changes anything."""
+    if resource is None:
+        return None
+    credentials = root_credentials(kube, resource)
+    topology = read_topology(kube, name_of(resource), credentials=credentials)
+    if topology.primary is None or not topology.primary.address:
+        return None
+    others = tuple(member.address for member in topology.secondaries if member.address)
+    return Target(topology.primary.address, credentials, others=others)
+
+
+def first_choice(target: Target | None, resource: Object, parameters: Parameters) -> str:
+    """Return the backup that an earlier attempt at the same restore chose for `backup=latest`, or else "latest"."""
+    if target is not None:
+        with target.session() as connection:
+            unfinished = read_unfinished(connection, resource)
+    else:
+        created = decode(lookup(resource, "metadata", "annotations", ANNOTATION) or "")
+        unfinished = [UnfinishedRestore(created[CHOSEN], created)] if CHOSEN in created else []
+    return continued_backup(unfinished, parameters, name_of(resource)) or "latest"
+
+
+def resolve(
+    kube: Kube,
+    bucket: Bucket,
+    *,
+    cluster: str,
+    backup: str,
+    from_cluster: str | None,
+    schemas: str | None,
+    tables: str | None,
+) -> RestoreRequest:
+    """Locate a backup and parse the selection of schemas and tables.
+
+    Raises:
+        BadParameters: A table is not written as schema.table.
+        StepError: The backup does not exist.
+    """
+    chosen = parse_tables(_split_names(tables))
+    if is_foreign(backup):
+        source = find_foreign(kube, bucket, backup)
+    else:
+        source = find_backup(bucket, backup, from_cluster or cluster, kube.namespace)
+    folder = source.prefix.rstrip("/").rpartition("/")[2]
+    ours = source.place == S3Source(bucket, backup_prefix(folder)).place
+    if not (ours and _is_partial(bucket, folder)):
+        return RestoreRequest(source, folder if ours else backup, ours, _split_names(schemas), chosen)
+    catalog = read_catalog(bucket, leftovers=False)
+    found = parse_backup(folder, read_head(bucket, folder))
+    siblings = [item for item in catalog.of(found.cluster, found.namespace) if not item.physical]
+    if backup == "latest":
+        found = best_of_latest(bucket, [found, *siblings])
+    log_choice(found, siblings)
+    source = S3Source(bucket, backup_prefix(found.name))
+    return RestoreRequest(source, found.name, ours, _split_names(schemas), chosen, found.selection)
+
+
+def _is_partial(bucket: Bucket, name: str) -> bool:
+    try:
+        return bool(parse_backup(name, read_head(bucket, name)).selection)
+    except (ObjectNotFound, InvalidDump):
+        # The dump was made by another tool or is damaged. A later check reports any damage.
+        return False
+
+
+def _split_names(text: str | None) -> list[str]:
+    return [name for name in (text or "").split(",") if name]

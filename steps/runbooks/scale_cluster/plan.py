@@ -1,0 +1,183 @@
+"""Pure functions that plan the actions for scaling a cluster and find reasons to refuse them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from steps.cluster.changes.election import choose_primary
+from steps.cluster.operator.old_volumes import MOST_SERVERS
+from steps.cluster.spec.innodbcluster import claim_name, even_count_warning, pod_name
+from steps.cluster.topology import Topology
+
+
+@dataclass(frozen=True)
+class Action:
+    """One action of a scaling plan.
+
+    Attributes:
+        kind: set-routers, add-server, move-primary, remove-server or delete-claim.
+        count: Number of servers or Routers after the action.
+        pod: The pod that is added, removed or made the primary. For delete-claim, the name of the claim.
+    """
+
+    kind: str
+    count: int = 0
+    pod: str = ""
+
+    def __str__(self) -> str:
+        match self.kind:
+            case "set-routers":
+                return f"set the number of Routers to {self.count}"
+            case "add-server":
+                return f"add server {self.pod} ({self.count} in total)"
+            case "move-primary":
+                return f"make {self.pod} the primary"
+            case "remove-server":
+                return f"remove server {self.pod} ({self.count} left)"
+            case _:
+                return f"delete volume claim {self.pod} and its data"
+
+
+@dataclass(frozen=True)
+class Plan:
+    """A scaling plan with ordered actions, warnings and reasons to refuse. If it is refused, no action runs."""
+
+    actions: tuple[Action, ...]
+    refusals: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class CurrentSize:
+    """The state of a cluster before it is scaled.
+
+    Attributes:
+        servers: Number of servers in the spec.
+        routers: Number of Routers in the spec.
+        claims: Names of the existing PersistentVolumeClaims.
+        weights: Member weight by pod name. Needed only if the primary is removed.
+        queued: Applier queue length by member ID. Needed only if the primary is removed.
+        unchecked: Claims whose data is not known to be on other members. Those of earlier servers are never deleted.
+    """
+
+    servers: int
+    routers: int
+    topology: Topology
+    claims: Sequence[str] = ()
+    weights: Mapping[str, int] = field(default_factory=dict)
+    queued: Mapping[str, int] = field(default_factory=dict)
+    unchecked: Sequence[str] = ()
+
+
+def describe(scale_plan: Plan, *, dry_run: bool) -> str:
+    """Describe the actions of a plan. For a dry run, also include its refusals and warnings."""
+    actions = "; ".join(str(action) for action in scale_plan.actions)
+    if not dry_run:
+        return actions
+    parts = ["dry run: nothing was changed"]
+    parts += [f"it would be refused: {refusal}" for refusal in scale_plan.refusals]
+    if not scale_plan.refusals:
+        parts.append(f"planned actions: {actions}" if actions else "there is nothing to do")
+    return "; ".join(parts + [f"warning: {warning}" for warning in scale_plan.warnings])
+
+
+def plan(
+    current: CurrentSize,
+    servers: int | None,
+    routers: int | None,
+    *,
+    allow_outage: bool = False,
+    delete_claims: bool = False,
+) -> Plan:
+    """Plan the actions that scale a cluster to the requested size.
+
+    Args:
+        servers: Target number of servers, or None for no change.
+        routers: Target number of Routers, or None for no change.
+        allow_outage: Allow removing the last Router, or removing servers while some members are not ONLINE.
+        delete_claims: Also delete the claims of servers beyond the target number, including those from earlier runs.
+    """
+    cluster, topology = current.topology.cluster, current.topology
+    target = current.servers if servers is None else servers
+    actions: list[Action] = []
+    refusals: list[str] = []
+    warnings: list[str] = []
+    if target != current.servers and not topology.quorum:
+        refusals.append(
+            f"the group of {cluster} has no quorum ({topology.summary()}), so adding or removing servers could split "
+            "it or lose data; restore the quorum first"
+        )
+    elif target < current.servers:
+        refusals += _removal_refusals(current, target, allow_outage)
+    if routers == 0 and current.routers > 0 and not allow_outage:
+        refusals.append(
+            "removing the last Router disconnects all clients that use the Routers; set allow-outage=true to accept "
+            "that"
+        )
+    if servers is not None and (warning := even_count_warning(target)):
+        warnings.append(warning)
+    if target > current.servers and topology.online < current.servers:
+        warnings.append(f"not all members are ONLINE ({topology.summary()}); the new servers are added anyway")
+    if routers is not None and routers != current.routers:
+        actions.append(Action("set-routers", routers))
+    for count in range(current.servers + 1, target + 1):
+        actions.append(Action("add-server", count, pod_name(cluster, count - 1)))
+    removed = [pod_name(cluster, ordinal) for ordinal in range(target, current.servers)]
+    if removed and topology.primary and topology.primary.pod in removed:
+        new_primary = next_primary(topology, removed, current.weights, current.queued)
+        if new_primary:
+            actions.append(Action("move-primary", current.servers, new_primary))
+        else:
+            refusals.append("none of the remaining members is ONLINE, so none can become the primary")
+    for count in range(current.servers - 1, target - 1, -1):
+        actions.append(Action("remove-server", count, pod_name(cluster, count)))
+    if delete_claims:
+        deleted = {claim_name(cluster, ordinal) for ordinal in range(target, current.servers)}
+        earlier = {claim_name(cluster, ordinal) for ordinal in range(max(target, current.servers), MOST_SERVERS)}
+        deleted |= earlier.intersection(current.claims).difference(current.unchecked)
+        warnings += [
+            f"the claim {name} is kept, because its data was never compared with the group's. If you do not need it, "
+            f"run: kubectl delete pvc {name}"
+            for name in sorted(earlier.intersection(current.unchecked))
+        ]
+        actions += [Action("delete-claim", pod=name) for name in sorted(deleted)]
+    return Plan(tuple(actions), tuple(refusals), tuple(warnings))
+
+
+def _removal_refusals(current: CurrentSize, target: int, allow_outage: bool) -> list[str]:
+    """Return the reasons to refuse scaling down to `target` servers, such as a member that is not ONLINE."""
+    topology = current.topology
+    if topology.online < current.servers and not allow_outage:
+        return [
+            (
+                f"not all members are ONLINE ({topology.summary()}), so removing one now leaves the group one failure "
+                "from losing its quorum. Repair them first (see check-cluster), or set allow-outage=true"
+            )
+        ]
+    remaining = {pod_name(topology.cluster, ordinal) for ordinal in range(target)}
+    online = [member for member in topology.members if member.state == "ONLINE" and member.pod in remaining]
+    unreachable = [member for member in topology.members if member.state != "ONLINE" and member.pod in remaining]
+    if len(online) <= len(unreachable):
+        return [
+            (
+                f"only {len(online)} of the {target} remaining servers are ONLINE, so the group would lose its quorum; "
+                "no option overrides this check"
+            )
+        ]
+    return []
+
+
+def next_primary(
+    topology: Topology,
+    removed: Sequence[str],
+    weights: Mapping[str, int] | None = None,
+    queued: Mapping[str, int] | None = None,
+) -> str:
+    """Choose a new primary from the members that are not in `removed`. Return its pod, or "" if none is eligible.
+
+    `weights` and `queued` are passed to :func:`steps.cluster.changes.election.choose_primary`.
+    """
+    candidates = [m for m in topology.members if m.state == "ONLINE" and m.pod and m.pod not in removed]
+    best = choose_primary(candidates, weights or {}, queued or {})
+    return best.pod if best else ""

@@ -1,0 +1,81 @@
+"""Checks that the remaining members have the data of the servers that are removed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.mysql.held_gtids import held_gtids
+from steps.cluster.divergence import ADVICE, compare_members
+from steps.cluster.health.read_facts import beyond_primary
+from steps.cluster.topology import Topology, executed_gtids, server_addresses
+from steps.cluster.waiting import ClusterSnapshot
+from steps.core.errors import StepError
+
+
+@dataclass
+class RemovedData:
+    """The result of checking the servers to remove.
+
+    Attributes:
+        held: Executed and received transactions by pod. A server that does not respond is omitted.
+    """
+
+    held: dict[str, GtidSet] = field(default_factory=dict)
+    refusals: list[str] = field(default_factory=list)
+
+
+def checked_annotation(pod_or_claim: str) -> str:
+    """Return the InnoDBCluster annotation that has the UID of a removed server's claim if its data was checked."""
+    return f"tiphys.dev/removed-{pod_or_claim.rpartition('-')[2]}"
+
+
+def check(snapshot: ClusterSnapshot, pods: Sequence[str], credentials: Credentials, delete_claims: bool) -> RemovedData:
+    """Compare the servers in `pods` with the group. One that does not respond is refused with `delete_claims`."""
+    topology, primary, result = snapshot.topology, snapshot.topology.primary, RemovedData()
+    if not pods or not topology.quorum:  # The plan refuses a group without a quorum.
+        return result
+    if primary is None:
+        return RemovedData(refusals=["the group has no single primary to compare the servers with; run check-cluster"])
+    addresses = server_addresses(snapshot.servers)
+    members = {member.pod: member for member in topology.members if member.state == "ONLINE"}
+    for pod in pods:
+        try:
+            if pod not in topology.views:
+                raise StepError(topology.unreachable.get(pod, "its pod does not exist"))
+            result.held[pod] = held_gtids(addresses[pod], pod, credentials)
+        except StepError as error:
+            if delete_claims:
+                result.refusals.append(
+                    f"{pod} does not respond ({error}), so its volume may hold transactions that the group lacks; "
+                    "omit delete-claims to remove the server and keep its volume"
+                )
+            continue
+        # A server's binary log can be compared even if the server has left the group.
+        members.setdefault(pod, replace(primary, id=topology.views[pod].own_id, pod=pod, address=addresses[pod]))
+        with session(primary.address, SERVER_PORT, credentials, what=primary.pod) as connection:
+            errant = "" if pod == primary.pod else beyond_primary(connection, str(result.held[pod]))
+        if errant:
+            result.refusals.append(
+                f"{pod} has transactions that the group lacks ({errant[:300]}); save that data if you need it, then "
+                f"discard it by running rebuild-member with member={pod} and accept=errant-transactions"
+            )
+    comparison = compare_members(Topology(topology.cluster, len(members), tuple(members.values())), credentials)
+    if comparison.differences:
+        result.refusals.append(f"{comparison.summary()}. To repair the cluster, {ADVICE}")
+    return result
+
+
+def lagging(topology: Topology, pod: str, held: GtidSet, credentials: Credentials) -> str:
+    """Describe the ONLINE members that have not yet applied `held`, the transactions of `pod`, or return ""."""
+    others = [member for member in topology.members if member.state == "ONLINE" and member.pod != pod]
+    behind = [
+        member.pod
+        for member in others
+        if held - GtidSet.parse(executed_gtids(member.address, member.pod, credentials, 10.0))
+    ]
+    if behind:
+        return f"transactions of {pod} are not yet applied on {', '.join(behind)}"
+    return "" if others else f"no other member is ONLINE; {topology.summary()}"

@@ -1,0 +1,15 @@
+"""The declaration of `scale-cluster`."""
+
+from steps.core.runbook import PREFLIGHT, Declaration, Disruption
+
+RUNBOOK = Declaration(
+    name="scale-cluster",
+    changes=("size",),
+    disruptions={"scale-cluster": Disruption.RESTART},
+    dry_run=PREFLIGHT,
+    webhook=("cluster", "servers", "routers", "delete-claims", "dry-run", "timeout-seconds"),
+)
+
+STEPS = {
+    "scale-cluster": ("steps.runbooks.scale_cluster.step:scale_cluster", "Change the number of servers and routers."),
+}

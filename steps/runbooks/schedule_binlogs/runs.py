@@ -1,0 +1,195 @@
+"""Starts and replaces the scheduled runs of one cluster. The Workflows themselves are the only state."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+
+import click
+
+from steps.backups.catalog.listing import parse_time
+from steps.backups.status.binlogs import BinlogStatus
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.errors import NotFound
+from steps.clients.kube.pods import name_of
+from steps.clients.kube.workflows import instance_labels
+from steps.cluster.waiting import is_being_created
+from steps.core.errors import BadParameters
+from steps.core.log import log
+from steps.core.registry import find_step
+from steps.runs.schedules.start import (
+    ARCHIVE,
+    BACKUP,
+    CLUSTER_LABEL,
+    FAILED,
+    TEMPLATE_LABEL,
+    TRIGGER_LABEL,
+    create_run,
+    new_workflow,
+)
+
+REASON_LABEL = "tiphys.dev/binlog-backup"
+"""Label shared by all attempts at the same base backup. The number of failed attempts determines the backoff.
+
+The value identifies the binlog archive's GTID history. If the archive has open gaps, it also identifies the latest gap.
+"""
+FIRST_BACKOFF, MAX_BACKOFF = timedelta(minutes=5), timedelta(hours=6)
+MAX_SILENCE = timedelta(minutes=10)
+"""An archiver that has written nothing for this long is considered dead.
+
+The pod's phase cannot be used, because a pod on a failed node stays Running. The limit is long enough to archive one
+very large transaction.
+"""
+ENDED_RUNS_KEPT = 2
+
+
+def live_runs(kube: Kube) -> list[Object]:
+    """Return the namespace's runs that have not finished."""
+    return [run for run in kube.all("workflows", "workflows.argoproj.io/completed!=true") if _is_live(run)]
+
+
+class ClusterRuns:
+    """Starts and replaces the runs of one cluster.
+
+    Args:
+        live: The result of `live_runs`.
+        now: The time of this reconciliation.
+
+    Attributes:
+        started: Names of the runs that were started.
+    """
+
+    def __init__(self, kube: Kube, cluster: Object, live: Sequence[Object], now: datetime) -> None:
+        self._kube, self.cluster, self._now = kube, cluster, now
+        self.name = name_of(cluster)
+        self._live = [run for run in live if _arguments(run).get("cluster") == self.name]
+        self.started: list[str] = []
+
+    @property
+    def being_restored(self) -> bool:
+        """Whether a restore is still creating the cluster.
+
+        No archiver may start until the restore ends, because it would mistake the backup's GTIDs for a gap in the
+        archive.
+        """
+        return any(_arguments(run).get("create") == "true" for run in self._running("restore"))
+
+    @property
+    def being_created(self) -> bool:
+        """Whether the operator has yet to create the group. An archiver would fail, because root cannot log in yet."""
+        return is_being_created(self.cluster)
+
+    def ensure_archiver(self, template: Object) -> None:
+        """Ensure that an up-to-date archiver is running for the cluster.
+
+        An archiver is up to date if it uses the image from `template` and the parameters from the cluster's annotation.
+
+        Raises:
+            BadParameters: The annotation is invalid. An archiver is still kept running.
+        """
+        try:
+            wanted = self._new_run(template, self.cluster)
+            _check_arguments(wanted, self._kube.namespace)
+        except BadParameters:
+            self._replace_archivers(template, self._new_run(template, {"metadata": {"name": self.name}}))
+            raise
+        for run in self._running(ARCHIVE):
+            scheduled = (run["metadata"].get("labels") or {}).get(TRIGGER_LABEL) == "schedule"
+            if scheduled and _arguments(run) != _arguments(wanted):
+                self._remove(run, "the cluster's annotation has changed")
+        self._replace_archivers(template, wanted)
+
+    def remove_silent_archivers(self, status: BinlogStatus) -> None:
+        """Delete binlog archivers that have stopped writing. The next reconciliation starts a replacement."""
+        for run in self._running(ARCHIVE):
+            if min(status.silence, self._now - _created(run)) > MAX_SILENCE + status.max_lag:
+                self._remove(run, f"it has written nothing for {status.silence.total_seconds():.0f} s")
+
+    def ensure_backup(self, status: BinlogStatus) -> None:
+        """Start a backup if the archive needs one. After a failed backup, retry with exponential backoff.
+
+        Raises:
+            BadParameters: The cluster's backup annotation is invalid or selects tables.
+        """
+        if not status.needs_backup or self._running(BACKUP):
+            return
+        reason = status.history + (f"-{status.open_gaps[-1].found:%Y%m%d-%H%M%S}" if status.open_gaps else "")
+        if attempts := self._kube.all("workflows", f"{CLUSTER_LABEL}={self.name},{REASON_LABEL}={reason}"):
+            last = max(attempts, key=name_of)  # Run names end with a timestamp, so the greatest name is the newest run.
+            finished = (last.get("status") or {}).get("finishedAt")
+            pause = min(FIRST_BACKOFF * 2 ** min(len(attempts) - 1, 10), MAX_BACKOFF)
+            if (due := (parse_time(finished) if finished else self._now) + pause) > self._now:
+                log("backup-postponed", cluster=self.name, last=name_of(last), until=due.isoformat(timespec="seconds"))
+                return
+        run = self._new_run(self._kube.get("workflowtemplates", BACKUP), self.cluster)
+        if _arguments(run).get("include"):
+            raise BadParameters(
+                "its annotation tiphys.dev/backup has include=, and binlogs cannot be replayed on such a backup. "
+                f"Use exclude=, or run `tiphys submit backup -p cluster={self.name}`"
+            )
+        run["metadata"]["labels"][REASON_LABEL] = reason
+        self._start(run)
+
+    def _replace_archivers(self, template: Object, wanted: Object) -> None:
+        for run in self._running(ARCHIVE):
+            stored = (run.get("status") or {}).get("storedWorkflowTemplateSpec")
+            if stored and _images(stored) != _images(template["spec"]):
+                self._remove(run, "another version of Tiphys is installed")
+            elif instance_labels(run) != instance_labels(template):
+                self._remove(run, "it belongs to another Argo instance")
+        if self._running(ARCHIVE):
+            return
+        # Make the WorkflowTemplate the run's owner, so that uninstalling Tiphys by any method also deletes the run.
+        owner = {"apiVersion": wanted["apiVersion"], "kind": "WorkflowTemplate", "name": ARCHIVE}
+        wanted["metadata"]["ownerReferences"] = [{**owner, "uid": template["metadata"]["uid"]}]
+        self._start(wanted)
+        selector = f"{CLUSTER_LABEL}={self.name},{TEMPLATE_LABEL}={ARCHIVE},{TRIGGER_LABEL}=schedule"
+        ended = [run for run in self._kube.all("workflows", selector) if not _is_live(run)]
+        for run in sorted(ended, key=_created)[:-ENDED_RUNS_KEPT]:
+            self._remove(run, "newer runs have finished since")
+
+    def _running(self, template: str) -> list[Object]:
+        return [run for run in self._live if (run["spec"].get("workflowTemplateRef") or {}).get("name") == template]
+
+    def _new_run(self, template: Object, cluster: Object) -> Object:
+        return new_workflow(template, cluster, f"{self._now:%Y%m%d-%H%M%S}")
+
+    def _start(self, run: Object) -> None:
+        if create_run(self._kube, run):
+            self.started.append(name_of(run))
+
+    def _remove(self, run: Object, reason: str) -> None:
+        """Delete a run. This releases the run's mutex even if its node is gone, which stopping the run would not do."""
+        with suppress(NotFound):
+            self._kube.delete("workflows", name_of(run), uid=run["metadata"]["uid"])
+        self._live = [other for other in self._live if other is not run]
+        log("run-removed", run=name_of(run), reason=reason)
+
+
+def _check_arguments(run: Object, namespace: str) -> None:
+    options = [f"--{name}={value}" for name, value in {**_arguments(run), "namespace": namespace}.items()]
+    try:
+        find_step(ARCHIVE).make_context(ARCHIVE, options)
+    except click.UsageError as error:
+        raise BadParameters(f"correct its annotation tiphys.dev/{ARCHIVE}: {error.format_message()}") from error
+
+
+def _is_live(run: Object) -> bool:
+    ended = (run.get("status") or {}).get("phase") in ("Succeeded", *FAILED)
+    return not (ended or run["metadata"].get("deletionTimestamp"))
+
+
+def _created(run: Object) -> datetime:
+    return parse_time(run["metadata"]["creationTimestamp"])
+
+
+def _arguments(run: Object) -> dict[str, str]:
+    return {
+        parameter["name"]: parameter.get("value", "")
+        for parameter in (run["spec"].get("arguments") or {}).get("parameters") or []
+    }
+
+
+def _images(spec: Object) -> set[str]:
+    return {template["container"]["image"] for template in spec.get("templates") or [] if "container" in template}

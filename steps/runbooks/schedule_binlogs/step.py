@@ -1,0 +1,110 @@
+"""The `schedule-binlogs` step, which reconciles the clusters that have opted in to a binlog archive."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from steps.backups.catalog.listing import finished_backups
+from steps.backups.status.binlogs import BinlogStatus, read_binlog_status
+from steps.clients.kube import client
+from steps.clients.kube.client import Kube
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.core.declare import option, parameter, step
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME
+from steps.runbooks.schedule_binlogs.runs import ClusterRuns, live_runs
+from steps.runs.schedules.idle import set_idle
+from steps.runs.schedules.start import ARCHIVE, ScheduleProblem, select_clusters
+
+
+@dataclass(frozen=True)
+class ScheduleBinlogsOutputs:
+    """The workflows that this step started, and the status of the binlog archives in the namespace."""
+
+    runs: str = parameter("Names of the runs that were started.", is_global=True)
+    lag_seconds: float | None = parameter(
+        "Largest lag of any archive, in seconds. Empty if no archive could be read.", is_global=True
+    )
+    stale: int = parameter("Number of archives that are lagging, missing or unreadable.", is_global=True)
+    gaps: int = parameter("Number of gaps that are not followed by a backup.", is_global=True)
+    without_backup: int = parameter("Number of archives that have no backup to replay on.", is_global=True)
+    forks: int = parameter(
+        "Number of archives that forked in the last hour or have had no backup since a fork.", is_global=True, default=0
+    )
+    clusters: int = parameter("Number of clusters that archive binlogs.", is_global=True, default=0)
+
+
+@step("schedule-binlogs")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the clusters.")
+def schedule_binlogs(namespace: str) -> ScheduleBinlogsOutputs:
+    """Keep an archiver running for each cluster labelled tiphys.dev/binlogs: "on".
+
+    The archiver's parameters, such as max-lag-seconds=30, come from the cluster's annotation
+    tiphys.dev/archive-binlogs. The step also starts a backup if the archive has no base backup, or if a gap or fork
+    in the binlogs is newer than every backup.
+    """
+    return reconcile(client.connect(namespace), datetime.now(UTC))
+
+
+def reconcile(kube: Kube, now: datetime) -> ScheduleBinlogsOutputs:
+    """Start any missing archivers and backups. Archivers are started first, so that an S3 outage cannot block them.
+
+    Raises:
+        ScheduleProblem: Reconciliation failed for a cluster. The other clusters were still processed.
+    """
+    resources, problems = select_clusters(kube, BINLOGS_LABEL)
+    set_idle(kube, idle=not resources)
+    if not resources:
+        if problems:
+            raise ScheduleProblem(" ".join(problems), outputs=_outputs([], [], now))
+        return _outputs([], [], now)
+    template, live = kube.get("workflowtemplates", ARCHIVE), live_runs(kube)
+    clusters, statuses = list[ClusterRuns](), list[BinlogStatus]()
+    for resource in resources:
+        runs = ClusterRuns(kube, resource, live, now)
+        if runs.being_restored or runs.being_created:
+            creator = "a restore" if runs.being_restored else "the operator"
+            log("cluster-skipped", cluster=runs.name, why=f"{creator} is creating it")
+            continue
+        clusters.append(runs)
+        with _collecting(problems, runs.name):
+            runs.ensure_archiver(template)
+    with _collecting(problems, "S3"), closing(Bucket.from_environment(connections=32)) as bucket:
+        backups = finished_backups(bucket)
+        for runs in clusters:
+            with _collecting(problems, runs.name):
+                if status := read_binlog_status(bucket, runs.cluster, backups, now):
+                    statuses.append(status)
+                    runs.remove_silent_archivers(status)
+                    runs.ensure_backup(status)
+    outputs = _outputs(clusters, statuses, now)
+    if problems:
+        raise ScheduleProblem(" ".join(problems), outputs=outputs)
+    return outputs
+
+
+@contextmanager
+def _collecting(problems: list[str], subject: str) -> Iterator[None]:
+    try:
+        yield
+    except StepError as error:
+        problems.append(f"{subject}: {str(error).rstrip('.')}.")
+
+
+def _outputs(
+    clusters: Sequence[ClusterRuns], statuses: Sequence[BinlogStatus], now: datetime
+) -> ScheduleBinlogsOutputs:
+    return ScheduleBinlogsOutputs(
+        runs=" ".join(name for runs in clusters for name in runs.started),
+        lag_seconds=max((round(status.lag.total_seconds(), 3) for status in statuses), default=None if clusters else 0),
+        stale=len(clusters) - sum(not status.stale for status in statuses),
+        gaps=sum(len(status.open_gaps) for status in statuses),
+        without_backup=sum(not status.backup for status in statuses),
+        forks=sum(status.has_forked(now) for status in statuses),
+        clusters=len(clusters),
+    )

@@ -1,0 +1,195 @@
+"""Functions that set variables on every member of a cluster and restore their previous values."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any
+
+import mysql.connector
+
+from steps.clients.mysql.connection import query, quoted
+from steps.core.errors import StepError
+from steps.core.log import log
+from steps.runbooks.set_config.settings import Setting
+from steps.runbooks.set_config.validate import VALUE_SQL, typed
+
+PERSISTED_SQL = "SELECT variable_value FROM performance_schema.persisted_variables WHERE variable_name = %s"
+
+WRONG_VALUE, TOO_MANY = 1231, 1040
+
+
+class SettingRejected(StepError):
+    """The member in `pod` rejected a setting. `why` is its error message."""
+
+    def __init__(self, pod: str, why: str) -> None:
+        super().__init__(f"{pod} rejected the settings: {why.rstrip('.')}.")
+        self.pod, self.why = pod, why
+
+
+@dataclass(frozen=True)
+class SavedVariable:
+    """The state of one variable on one member before a change.
+
+    Attributes:
+        value: The global value, as the server reports it.
+        persisted: The value in mysqld-auto.cnf, or None if it is not persisted.
+        dynamic: Whether the variable can be set at run time.
+    """
+
+    name: str
+    value: str
+    persisted: str | None
+    dynamic: bool = True
+
+
+def read_variables(connection: Any, dynamic: Mapping[str, bool]) -> list[SavedVariable]:
+    """Read the state of variables on one member. `dynamic` maps each name to whether it can be set at run time."""
+    variables = []
+    for name, is_dynamic in dynamic.items():
+        persisted = query(connection, PERSISTED_SQL, [name])
+        variables.append(
+            SavedVariable(
+                name=name,
+                value=now(connection, name),
+                persisted=str(persisted[0][0]) if persisted else None,
+                dynamic=is_dynamic,
+            )
+        )
+    return variables
+
+
+def set_everywhere(
+    members: Mapping[str, Any],
+    settings: Mapping[str, Sequence[Setting]],
+    static: set[str],
+    *,
+    persist: bool = True,
+    verify_connection: Callable[[str], None] = lambda pod: None,
+) -> None:
+    """Set dynamic variables on all members, and reset persisted values that would override a static setting.
+
+    Members are changed one at a time, and each must still accept connections before the next is changed. Nothing is
+    persisted until all members have accepted all settings. Until then, a member that a bad value has broken can be
+    repaired by restarting it.
+
+    Args:
+        members: An open connection for each pod. The session's ``sql_mode`` is changed.
+        settings: The new settings for each pod, already validated (see :mod:`steps.runbooks.set_config.validate`).
+        static: Names of the variables that need a restart. Their values come from the ConfigMap.
+        persist: Whether to also write the values to mysqld-auto.cnf. Otherwise a container restart would lose them,
+            because the pod keeps its old option file. If pods are about to be restarted, pass False and persist the
+            values afterwards.
+        verify_connection: Runs a query on a new connection to a pod's server, and raises SettingRejected if that fails.
+
+    Raises:
+        SettingRejected: A member rejected a setting or stopped accepting connections. Nothing is rolled back.
+    """
+    for pod, requested in settings.items():
+        with _rejected_by(pod):
+            # In strict mode, an out-of-range number is an error instead of being adjusted.
+            query(members[pod], "SET SESSION sql_mode = 'STRICT_ALL_TABLES'")
+            for setting in requested:
+                if setting.name in static:
+                    query(members[pod], f"RESET PERSIST IF EXISTS {quoted(setting.name)}")
+                    continue
+                previous = now(members[pod], setting.name)
+                _set_variable(members[pod], "GLOBAL", setting)
+                log("variable-set", pod=pod, name=setting.name, before=previous, now=now(members[pod], setting.name))
+        verify_connection(pod)
+    for pod, requested in settings.items() if persist else ():
+        with _rejected_by(pod):
+            for setting in requested:
+                if setting.name not in static:
+                    _set_variable(members[pod], "PERSIST", setting)
+
+
+@contextmanager
+def _rejected_by(pod: str) -> Iterator[None]:
+    try:
+        yield
+    except (mysql.connector.Error, StepError) as error:
+        raise SettingRejected(pod, str(getattr(error, "msg", "") or error)) from error
+
+
+def _set_variable(connection: Any, scope: str, setting: Setting) -> None:
+    if setting.is_default:
+        name = quoted(setting.name)
+        query(connection, f"SET GLOBAL {name} = DEFAULT" if scope == "GLOBAL" else f"RESET PERSIST IF EXISTS {name}")
+        return
+    query(connection, f"SET {scope} {quoted(setting.name)} = %s", [typed(connection, setting.name, setting.value)])
+
+
+def connection_refused(pod: str, error: StepError) -> SettingRejected:
+    """Return the error for a member that started rejecting new connections after the settings were applied."""
+    full = ". This is error 1040, which means that the setting leaves no connection free" if is_full(error) else ""
+    return SettingRejected(pod, f"new connections fail with these settings: {error}{full}")
+
+
+def is_full(error: Exception) -> bool:
+    """Return whether a server refused a connection because all its connections are in use."""
+    return TOO_MANY in (getattr(error, "errno", 0), getattr(error.__cause__, "errno", 0))
+
+
+def restore_through_open_connections(members: Mapping[str, Any], before: Mapping[str, Sequence[SavedVariable]]) -> None:
+    """Restore dynamic variables over the existing connections, because members may refuse new connections.
+
+    A failure is only logged, because the full rollback of set-config runs next and restores the variables again.
+    """
+    for pod, connection in members.items():
+        try:
+            restore_variables(connection, [variable for variable in before.get(pod, ()) if variable.dynamic])
+            log("settings-restored", pod=pod)
+        except (mysql.connector.Error, StepError) as error:
+            log("settings-restore-failed", pod=pod, error=str(error))
+
+
+def restore_variables(connection: Any, saved: Sequence[SavedVariable]) -> None:
+    """Restore one member's values, including those in mysqld-auto.cnf. The call is idempotent.
+
+    A static value takes effect at the next restart.
+
+    Raises:
+        mysql.connector.Error: The server rejected a value or did not respond.
+    """
+    for variable in reversed(saved):
+        if read_variables(connection, {variable.name: variable.dynamic}) == [variable]:
+            continue
+        if variable.dynamic:
+            _set(connection, "GLOBAL" if variable.persisted is None else "PERSIST", variable)
+        if variable.persisted is None:
+            query(connection, f"RESET PERSIST IF EXISTS {quoted(variable.name)}")
+        elif not variable.dynamic or variable.persisted != variable.value:
+            value = typed(connection, variable.name, variable.persisted)
+            query(connection, f"SET PERSIST_ONLY {quoted(variable.name)} = %s", [value])
+
+
+def _set(connection: Any, scope: str, variable: SavedVariable) -> None:
+    sql = f"SET {scope} {quoted(variable.name)} = "
+    try:
+        query(connection, f"{sql}%s", [typed(connection, variable.name, variable.value)])
+    except mysql.connector.Error as error:
+        if variable.value or error.errno != WRONG_VALUE:
+            raise
+        # A NULL value is saved as an empty string. If the server rejects that string, restore DEFAULT instead.
+        query(connection, f"{sql}DEFAULT")
+
+
+def differences(before: Sequence[SavedVariable], after: Sequence[SavedVariable]) -> list[str]:
+    """Describe each difference between a member's variables before and after a change."""
+    lines = []
+    for old, new in zip(before, after, strict=True):
+        if old.value != new.value:
+            lines.append(f"{old.name} is {new.value!r} and was {old.value!r}")
+        elif old.persisted != new.persisted:
+            lines.append(f"{old.name} is persisted as {new.persisted!r} and was persisted as {old.persisted!r}")
+    return lines
+
+
+def now(connection: Any, name: str) -> str:
+    """Return the global value of a variable. Raise StepError if the server has no such variable."""
+    rows = query(connection, VALUE_SQL, [name])
+    if not rows:
+        raise StepError(f"this server has no variable {name}")
+    return str(rows[0][0])

@@ -1,0 +1,183 @@
+"""Server restarts for static settings, with early detection of a server that fails to start."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Collection, Mapping
+
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.pods import is_ready, name_of
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.changes.restart import MemberNotRejoined, RestartEvent, restart
+from steps.cluster.changes.restart_plan import (
+    SERVER_CONTAINER,
+    SPARED,
+    START_SECONDS,
+    Method,
+    RestartOptions,
+    crash_count,
+    server_instance,
+)
+from steps.cluster.locks.hold import expiry_time
+from steps.cluster.waiting import ClusterSnapshot, wait_until
+from steps.core.errors import StepError, VerdictAborted
+from steps.core.log import log
+from steps.core.polling import now
+from steps.runbooks.set_config.apply import SettingRejected
+
+ENDS = 2
+"""Number of crashes in a new pod after which a server is considered unable to start with the settings."""
+LOOK_SECONDS = 1.0
+LOG_LINES = 200
+_ERROR = re.compile(r"^\S+ \d+ \[ERROR\] (?:\[[^]]*\] )*(?P<text>.*)$", re.MULTILINE)
+
+
+def roll(
+    kube: Kube,
+    cluster: str,
+    credentials: Credentials,
+    pods: Collection[str],
+    identities: Mapping[str, str],
+    *,
+    workflow: str,
+    seconds: int = 0,
+    stop_reason: Callable[[], str] = lambda: "",
+    verify: Callable[[str], None] = lambda pod: None,
+) -> list[str]:
+    """Restart the given pods one at a time, as rolling-restart does. Return the pods that were restarted.
+
+    The cluster's size is not checked here, because set-config has already required `allow-outage` for a small cluster.
+
+    Args:
+        identities: UID of each pod before the change. A pod is considered restarted once its UID has changed.
+        workflow: Owner of the cluster lock.
+        seconds: Timeout for each member. 0 derives it from the pod's grace period.
+        stop_reason: Polled during the restart. A non-empty result stops it.
+        verify: Called with each restarted pod before the next restart. If it raises, the restart stops.
+
+    Raises:
+        SettingRejected: A server failed to start or to rejoin the group.
+        Refused: The quorum would be at risk, or a disruption budget blocks an eviction.
+        VerdictAborted: `stop_reason` returned a reason.
+    """
+    restarted: list[str] = []
+    crashes = _CrashWatcher(kube, cluster, identities)
+
+    def on_progress(progress: RestartEvent) -> None:
+        progress.write_log()
+        if progress.kind == "restarted":
+            verify(progress.pod)
+            restarted.append(progress.pod)
+
+    original = {name_of(pod): SPARED for pod in kube.servers(cluster)} | {pod: identities[pod] for pod in pods}
+    options = RestartOptions(method=Method.POD, member_seconds=seconds, original_identities=original, allow_outage=True)
+    try:
+        restart(
+            kube,
+            cluster,
+            credentials,
+            options,
+            workflow=workflow,
+            on_progress=on_progress,
+            stop_reason=lambda: stop_reason() or crashes.failure(),
+        )
+    except VerdictAborted as error:
+        if crashes.pod:
+            raise SettingRejected(crashes.pod, crashes.why) from error
+        raise
+    except MemberNotRejoined as error:
+        raise SettingRejected(error.pod, f"{error}{_first_error(kube, error.pod)}") from error
+    return restarted
+
+
+class _CrashWatcher:
+    """Detects a server that crashes repeatedly in its new pod.
+
+    Attributes:
+        pod: Pod of the crashing server. Empty until one is found.
+        why: Error message of that server.
+    """
+
+    def __init__(self, kube: Kube, cluster: str, identities: Mapping[str, str]) -> None:
+        self._kube, self._cluster, self._known = kube, cluster, identities
+        self._last = -math.inf
+        self.pod = self.why = ""
+
+    def failure(self) -> str:
+        """Return the reason to stop the restart, or an empty string if no server is crashing."""
+        if not self.pod and now() - self._last > LOOK_SECONDS:
+            self._last = now()
+            for pod in self._kube.servers(self._cluster):
+                if crash_count(pod) >= ENDS and server_instance(pod).uid != self._known.get(name_of(pod)):
+                    self.pod = name_of(pod)
+                    self.why = f"mysqld does not start{_first_error(self._kube, self.pod)}"
+        return f"{self.pod}: {self.why}" if self.pod else ""
+
+
+def _first_error(kube: Kube, pod: str) -> str:
+    """Return the first error in a crashed server's log, prefixed with ": ", or an empty string if none is found."""
+    for previous in (True, False):
+        try:
+            match = _ERROR.search(kube.log(pod, SERVER_CONTAINER, lines=LOG_LINES, previous=previous))
+        except StepError as error:
+            log("log-read-failed", pod=pod, why=str(error))
+            continue
+        if match:
+            return f": {re.sub(r'^/[^ ]*/', '', match['text'])}"
+    return ""
+
+
+def bring_back(
+    kube: Kube, cluster: str, credentials: Credentials, identities: Mapping[str, str], seconds: float
+) -> None:
+    """Wait up to `seconds` until all members are ONLINE and ready.
+
+    A restarted pod whose server crashes is deleted, so that its replacement reads the current ConfigMap.
+
+    Args:
+        identities: UID of each pod before it was restarted.
+
+    Raises:
+        TimedOut: The group is still degraded.
+    """
+    deleted: set[str] = set()
+
+    def unmet(snapshot: ClusterSnapshot) -> str:
+        if pod := replace_crashing(kube, snapshot, identities, deleted):
+            return f"{pod} is being replaced"
+        missing = [name_of(pod) for pod in snapshot.servers if not is_ready(pod)]
+        complete = snapshot.topology.is_whole and len(snapshot.servers) == snapshot.topology.expected
+        return (
+            ""
+            if complete and not missing
+            else f"{snapshot.topology.summary()}; not ready: {', '.join(missing) or 'none'}"
+        )
+
+    deadline = now() + seconds
+    wait_until(kube, cluster, credentials, unmet, what=f"{cluster}: all members are ONLINE", deadline=deadline)
+
+
+def replace_crashing(kube: Kube, snapshot: ClusterSnapshot, identities: Mapping[str, str], deleted: set[str]) -> str:
+    """Delete one restarted pod whose server crashes and that is not yet in `deleted`. Return its name, or ""."""
+    for pod in snapshot.servers:
+        if name_of(pod) not in deleted and _is_crashing(pod, identities):
+            log("pod-deleted", pod=name_of(pod), why="its server does not start with the pod's copy of the settings")
+            kube.delete("pods", name_of(pod), uid=server_instance(pod).uid)
+            deleted.add(name_of(pod))
+            return name_of(pod)
+    return ""
+
+
+def _is_crashing(pod: Object, identities: Mapping[str, str]) -> bool:
+    return crash_count(pod) > 0 and not is_ready(pod) and server_instance(pod).uid != identities.get(name_of(pod), "")
+
+
+def lock_lifetime(restarts: int) -> int:
+    """Return the lock lifetime in seconds for a run outside a workflow, based on the number of restarts."""
+    return 600 + restarts * START_SECONDS
+
+
+def expiry(restarts: int) -> str:
+    """Return the time at which a lock acquired now would expire (see `lock_lifetime`)."""
+    return expiry_time(lock_lifetime(restarts))

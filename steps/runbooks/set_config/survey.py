@@ -1,0 +1,173 @@
+"""Inspection of every member's settings and the stored configuration, before set-config changes anything."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.errors import NotFound
+from steps.clients.kube.pods import name_of
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, session
+from steps.clients.mysql.option_file import settings_of
+from steps.cluster.changes.restart_plan import SERVER_CONTAINER
+from steps.cluster.config import stored as cluster_config
+from steps.cluster.health.config_drift import judge_members_settings
+from steps.cluster.health.finding import OK
+from steps.cluster.health.read_servers import read_server
+from steps.cluster.health.servers import Server
+from steps.cluster.health.storage import quantity
+from steps.cluster.topology import server_addresses
+from steps.cluster.waiting import ClusterSnapshot
+from steps.runbooks.set_config.plan import COMMAND_LINE, MemberSettings, Plan, config_as_in_spec, config_with_settings
+from steps.runbooks.set_config.settings import Setting, forbidden, of_names, warnings
+from steps.runbooks.set_config.validate import check, sources_of
+
+TIMEOUT = 15.0
+"""Timeout in seconds for connecting to a member and for each query."""
+
+
+@dataclass(frozen=True)
+class ConfigSurvey:
+    """The plan for a configuration change, with any reasons to refuse it and any notes for the user."""
+
+    plan: Plan
+    refusals: list[str]
+    notes: list[str]
+
+
+def inspect_config(
+    kube: Kube, snapshot: ClusterSnapshot, credentials: Credentials, requested: Sequence[Setting] | None
+) -> ConfigSurvey:
+    """Read the current settings and plan the changes. If `requested` is None, plan to reapply spec.mycnf.
+
+    Raises:
+        BadParameters: The cluster has no ConfigMap.
+        Temporary: A member does not respond.
+    """
+    cluster = str(snapshot.cluster["metadata"]["name"])
+    try:
+        files = cluster_config.read(kube, cluster)
+    except NotFound as error:
+        raise cluster_config.config_map_missing(error, cluster) from error
+    refusals, notes, dropped = list[str](), list[str](), tuple[str, ...]()
+    if requested is None:
+        written = of_names(settings_of(files.mycnf or ""))
+        # Do not apply forbidden settings from spec.mycnf. For example, super_read_only=ON would stop all writes.
+        selected = [setting for setting in written if not forbidden([setting])]
+        notes += [f"stored, but not applied to any member: {why}" for why in forbidden(written)]
+        after, dropped = config_as_in_spec(files)
+    else:
+        selected = [setting for setting in requested if not forbidden([setting])]
+        refusals += forbidden(requested) + too_big(snapshot.servers, selected)
+        refusals += not_by_default(selected, cluster_config.operator_variables(kube, cluster))
+        notes += warnings(selected)
+    servers, answers, sources = list[Server](), {}, {}
+    for pod, address in server_addresses(snapshot.servers).items():
+        with session(address, SERVER_PORT, credentials, what=pod, timeout=TIMEOUT, read_timeout=TIMEOUT) as connection:
+            servers.append(read_server(connection, pod))
+            sources[pod] = sources_of(connection, selected)
+            answers[pod] = {answer.name: answer for answer in check(connection, selected)}
+    accepted, dynamic = [], {}
+    for setting in selected:
+        responses = {pod: answer[setting.name] for pod, answer in answers.items()}
+        rejections = {pod: answer.refused for pod, answer in responses.items() if answer.refused}
+        if rejections and requested is None:
+            if not all(_has_setting(server, setting) for server in servers):
+                notes.append(f"skipped, because the members reject it: {'; '.join(sorted(set(rejections.values())))}")
+            continue
+        if rejections:
+            reporter = "" if len(rejections) == len(responses) else f" (reported by {', '.join(rejections)})"
+            refusals += [f"{why}{reporter}" for why in sorted(set(rejections.values()))]
+            if all(setting.name not in server.settings for server in servers):
+                continue  # No member recognizes this variable, so omit it from the plan.
+        accepted.append(setting)
+        dynamic[setting.name] = all(answer.dynamic for answer in responses.values())
+    if requested is None:
+        notes += [
+            (
+                f"{name} is removed from the ConfigMap because it is not in spec.mycnf; a running member keeps the "
+                "value until its pod is replaced"
+            )
+            for name in dropped
+        ]
+    else:
+        after = config_with_settings(files, accepted)
+    notes += [
+        (
+            f"{setting.name}: a restarted container reads its pod's old copy of the ConfigMap and may get the old "
+            "value again; run rolling-restart with method=pod to replace every pod"
+        )
+        for setting in accepted
+        if setting.is_default and dynamic[setting.name] and setting.name in settings_of(files.config_map)
+    ]
+    refusals += [
+        (
+            f"{name}=DEFAULT: a command-line option of the server in {pod} sets it, so the default would be lost at "
+            "the next restart"
+        )
+        for pod, found in sources.items()
+        for name, source in found.items()
+        if source == COMMAND_LINE
+    ]
+    states = tuple(
+        MemberSettings(server.pod, server.settings, server.persisted, sources[server.pod]) for server in servers
+    )
+    notes += [
+        f"the members differ in settings that were not requested: {finding.seen}"
+        for finding in judge_members_settings(_without(servers, selected))
+        if finding.severity != OK
+    ]
+    return ConfigSurvey(
+        Plan(requested=tuple(accepted), dynamic=dynamic, states=states, before=files, after=after, dropped=dropped),
+        refusals,
+        notes,
+    )
+
+
+def not_by_default(requested: Sequence[Setting], operator_files: Mapping[str, str]) -> list[str]:
+    """Return a refusal for each `name=DEFAULT` setting that the operator's option files would override."""
+    return [
+        (
+            f"{setting.name}=DEFAULT: {operator_files[setting.name]} in the cluster's ConfigMap sets it, so the "
+            "default would be lost at the next restart; specify a value"
+        )
+        for setting in requested
+        if setting.is_default and setting.name in operator_files
+    ]
+
+
+def too_big(pods: Sequence[Object], requested: Sequence[Setting]) -> list[str]:
+    """Return a refusal if the requested buffer pool does not fit in the memory limit of a server container."""
+    limits = {
+        name_of(pod): limit
+        for pod in pods
+        for container in pod["spec"].get("containers") or []
+        if container["name"] == SERVER_CONTAINER
+        and quantity(limit := str(((container.get("resources") or {}).get("limits") or {}).get("memory") or ""))
+    }
+    if not limits:
+        return []
+    pod, limit = min(limits.items(), key=lambda item: quantity(item[1]))
+    return [
+        (
+            f"{setting.name}={setting.written} does not fit in the {limit} memory limit of container "
+            f"{SERVER_CONTAINER} in {pod}, so the kernel would kill the server"
+        )
+        for setting in requested
+        if setting.name == "innodb_buffer_pool_size"
+        and isinstance(setting.value, int)
+        and setting.value >= quantity(limit)
+    ]
+
+
+def _has_setting(server: Server, setting: Setting) -> bool:
+    return MemberSettings(server.pod, server.settings, server.persisted).has(setting)
+
+
+def _without(servers: Sequence[Server], settings: Sequence[Setting]) -> list[Server]:
+    names = {setting.name for setting in settings}
+    return [
+        Server(server.pod, server.at, settings={k: v for k, v in server.settings.items() if k not in names})
+        for server in servers
+    ]

@@ -1,0 +1,30 @@
+"""The topology-undo step, which restores single-primary mode when the run that changed the mode has ended."""
+
+from __future__ import annotations
+
+from steps.cluster.group_mode.revert import restore_single_primary
+from steps.cluster.locks import multi_primary
+from steps.cluster.options import workflow as workflow_option
+from steps.core.declare import step, target_options
+from steps.core.log import log
+
+
+@step("topology-undo")
+@target_options
+@workflow_option
+def topology_undo(namespace: str, cluster: str, workflow: str) -> None:
+    """Restore single-primary mode if this workflow's mode switch was time-limited or was interrupted."""
+    from steps.clients.kube.client import connect
+
+    kube = connect(namespace)
+    resource = kube.find("innodbclusters", cluster)
+    note = None if resource is None else multi_primary.read(resource)
+    if resource is None or note is None or note.workflow != workflow:
+        log("undo-skipped", why="this run has not put the cluster into multi-primary mode")
+    elif not note.goes_back:
+        log(
+            "undo-skipped",
+            why="multi-primary mode has no lifetime; to end it, run set-topology with mode=single-primary",
+        )
+    else:
+        restore_single_primary(kube, resource, note)

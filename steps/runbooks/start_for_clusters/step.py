@@ -1,0 +1,157 @@
+"""The `start-for-clusters` step, which starts one run of a template for each cluster that has opted in.
+
+Schedules do not know which clusters exist, so they run this step. It finds the InnoDBClusters with an opt-in label
+(``tiphys.dev/backups: "on"``, ``tiphys.dev/game-day: "on"``) and creates a Workflow for each. It does not wait for the
+Workflows, because each one acquires its own locks and reports its own failure.
+
+To keep a missed run from going unnoticed, the step fails if it cannot start a run, or if a cluster's newest good backup
+or verification is too old.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from itertools import product
+
+import click
+
+from steps.backups.catalog.listing import FAIL, PASS, Backup, Catalog, read_catalog
+from steps.clients.kube.client import Kube, Object
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.spec.innodbcluster import BACKUPS_LABEL, GAME_DAY_LABEL
+from steps.core.declare import option, parameter, step
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+from steps.runs.schedules.start import (
+    BACKUP,
+    CLUSTER_LABEL,
+    GAME_DAY,
+    PRUNE,
+    TEMPLATE_LABEL,
+    VERIFY,
+    ScheduleProblem,
+    create_run,
+    new_workflow,
+    scheduled_day,
+    select_clusters,
+    weekly_workflow,
+)
+
+OPT_IN = {BACKUP: BACKUPS_LABEL, VERIFY: BACKUPS_LABEL, PRUNE: BACKUPS_LABEL, GAME_DAY: GAME_DAY_LABEL}
+"""The InnoDBCluster label that enables scheduled runs of each template when it is set to "on"."""
+
+
+@dataclass(frozen=True)
+class StartForClustersOutputs:
+    clusters: int = parameter("Number of clusters that have opted in.")
+    started: int = parameter("Number of runs that this step started.")
+    runs: str = parameter("Names of the runs, including those that already existed.")
+
+
+@step("start-for-clusters")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the clusters.")
+@option(
+    "--workflow",
+    required=True,
+    type=OBJECT_NAME,
+    help="Name of the scheduled workflow that runs this step. The new runs are named after its scheduled date.",
+)
+@option("--template", required=True, type=click.Choice(list(OPT_IN)), help="Template to run.")
+@option(
+    "--max-age-hours",
+    type=click.IntRange(0, 24 * 400),
+    default=0,
+    help="Fail if a cluster's newest good backup (for verify-backup, its newest PASS) is older than this "
+    "many hours. 0 disables the check.",
+)
+def start_for_clusters(namespace: str, workflow: str, template: str, max_age_hours: int) -> StartForClustersOutputs:
+    """Start a run for each cluster that has opted in, and fail if one cannot be started.
+
+    A cluster opts in with the label tiphys.dev/backups: "on" or tiphys.dev/game-day: "on".
+
+    Each run uses the template's default parameters, overridden by the cluster's annotation tiphys.dev/TEMPLATE. For
+    example, set tiphys.dev/backup to exclude=logs.* to exclude a schema. The annotation tiphys.dev/weekly-backup adds
+    a second backup on one day of the week, such as day=sunday method=tiphys.
+
+    Labels and annotations can also be declared in the ConfigMap tiphys-clusters.
+    """
+    from steps.clients.kube import client
+
+    kube = client.connect(namespace)
+    label = OPT_IN[template]
+    clusters, declaration_problems = select_clusters(kube, label)
+    if not clusters:
+        if declaration_problems:
+            raise ScheduleProblem(" ".join(declaration_problems), outputs=StartForClustersOutputs(0, 0, ""))
+        log("opt-in-missing", label=f'{label}: "on"', namespace=namespace)
+        return StartForClustersOutputs(0, 0, "")
+    manifest = kube.get("workflowtemplates", template)
+    day = scheduled_day(kube.find("workflows", workflow))
+    problems, names, created, all_temporary = list[str](), list[str](), 0, True
+    for cluster, build in product(clusters, (new_workflow, weekly_workflow)):
+        try:
+            if wanted := build(manifest, cluster, day):
+                names.append(str(wanted["metadata"]["name"]))
+                created += create_run(kube, wanted)
+        except StepError as error:
+            all_temporary = all_temporary and isinstance(error, Temporary)
+            problems.append(f"{cluster['metadata']['name']}: {error}")
+            log("run-not-created", cluster=cluster["metadata"]["name"], why=str(error))
+    started = StartForClustersOutputs(len(clusters), created, " ".join(names))
+    if problems and all_temporary:
+        # Raising Temporary makes Argo retry the step, which then starts only the missing runs.
+        raise Temporary(" ".join(problems), outputs=started)
+    problems += declaration_problems
+    if max_age_hours and template != GAME_DAY:
+        problems += _age_problems(kube, clusters, template, timedelta(hours=max_age_hours), set(names))
+    if problems:
+        raise ScheduleProblem(" ".join(problems), outputs=started)
+    return started
+
+
+def _age_problems(kube: Kube, clusters: Sequence[Object], template: str, limit: timedelta, runs: set[str]) -> list[str]:
+    bucket = Bucket.from_environment(connections=32)
+    try:
+        catalog = read_catalog(bucket, leftovers=False)
+    finally:
+        bucket.close()
+    problems = []
+    for cluster in clusters:
+        name, namespace = str(cluster["metadata"]["name"]), str(cluster["metadata"]["namespace"])
+        before = kube.all("workflows", f"{CLUSTER_LABEL}={name},{TEMPLATE_LABEL}={template}")
+        first = not [run for run in before if run["metadata"]["name"] not in runs]
+        problem = age_problem(catalog, catalog.latest(name, namespace, physical=True), template, limit, first)
+        log("backup-age-checked", cluster=name, problem=problem)
+        problems += [f"{name}: {problem}"] if problem else []
+    return problems
+
+
+def age_problem(catalog: Catalog, backups: Sequence[Backup], template: str, limit: timedelta, first: bool) -> str:
+    """Return a message if the newest usable backup or successful verification is too old, otherwise an empty string.
+
+    Args:
+        catalog: Provides the current time.
+        backups: The backups of one cluster, newest first.
+        template: Either backup or verify-backup.
+        limit: The maximum age.
+        first: Whether this is the cluster's first scheduled run, in which case no backup is expected yet.
+    """
+    if template == VERIFY:
+        passed = [backup.verification for backup in backups if backup.verification and backup.verdict == PASS]
+        at = max((verification.at for verification in passed), default=None)
+        subject, remedy = "verification with PASS", "Run `tiphys backups list` to see the latest results"
+    else:
+        at = max((backup.begin for backup in backups if backup.verdict != FAIL), default=None)
+        subject, remedy = "good backup", "Run `tiphys runs` and `tiphys backups list` to find the cause"
+    if at is None:
+        return "" if first else f"it has no {subject}; expected one within the last {_hours(limit)}. {remedy}."
+    age = catalog.at - at
+    return f"its newest {subject} is {_hours(age)} old; the limit is {_hours(limit)}. {remedy}." if age > limit else ""
+
+
+def _hours(time: timedelta) -> str:
+    hours = time.total_seconds() / 3600
+    return f"{hours:.0f} h" if hours < 72 else f"{hours / 24:.0f} days"

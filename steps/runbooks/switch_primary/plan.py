@@ -1,0 +1,175 @@
+"""Pure functions that choose the new primary and find reasons to refuse a switch."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from steps.cluster.changes.election import MAX_CAUGHT_UP_QUEUE, choose_primary
+from steps.cluster.locks.cluster_lock import ClusterLock, locked_message
+from steps.cluster.topology import Member, Topology
+from steps.core.errors import BadParameters, Refused
+
+RULE = "highest weight, then shortest applier queue, among the eligible members"
+"""Description of how the new primary is chosen, as shown in the summary."""
+IN_STEP = MAX_CAUGHT_UP_QUEUE
+"""Applier queue length above which a new primary needs noticeable time before it accepts writes."""
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A member that could become the primary.
+
+    Attributes:
+        member: The member in the majority view.
+        weight: Value of ``group_replication_member_weight``, or None if the member did not respond.
+        queue: Number of transactions that the member has received but not applied.
+        node: Name of the node that runs the member's pod.
+        obstacles: Reasons why the member should not become the primary.
+    """
+
+    member: Member
+    weight: int | None = None
+    queue: int = 0
+    node: str = ""
+    obstacles: tuple[str, ...] = ()
+
+    @property
+    def pod(self) -> str:
+        """Name of the member's pod, or its host name if no pod matches."""
+        return self.member.pod or self.member.host
+
+    def __str__(self) -> str:
+        description = f"weight {'unknown' if self.weight is None else self.weight}, applier queue {self.queue}"
+        description += f", node {self.node}" if self.node else ""
+        return "; ".join([description, *self.obstacles])
+
+
+@dataclass(frozen=True)
+class Choice:
+    """The planned switch of the primary.
+
+    Attributes:
+        why: Reason for the choice, as shown to the user.
+        comparison: One line of description for each candidate.
+    """
+
+    old: Member
+    new: Member
+    why: str
+    comparison: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether the chosen member differs from the current primary."""
+        return self.old.id != self.new.id
+
+
+def refusals(topology: Topology, lock: ClusterLock | None, workflow: str, routers_ready: int | None) -> list[str]:
+    """Return all reasons to refuse a switch now. Each reason ends with a suggested action.
+
+    Args:
+        routers_ready: Number of ready Routers, or None if the run does not measure downtime.
+    """
+    reasons = []
+    primaries = [member for member in topology.members if member.role == "PRIMARY"]
+    majority = topology.expected // 2 + 1
+    if lock is not None and lock.workflow != workflow:
+        reasons.append(locked_message(topology.cluster, lock))
+    if len(primaries) > 1:
+        names = ", ".join(member.pod or member.host for member in primaries)
+        reasons.append(
+            f"the group is in multi-primary mode ({names} are primaries), so there is no primary to switch; run "
+            "set-topology with mode=single-primary first"
+        )
+    elif topology.primary is None:
+        unreachable = "; ".join(f"{pod}: {why}" for pod, why in topology.unreachable.items())
+        reasons.append(
+            f"there is no primary to switch from ({topology.summary()}{'; ' + unreachable if unreachable else ''}): "
+            "run check-cluster"
+        )
+    elif topology.online < majority:
+        reasons.append(
+            f"too few members are ONLINE ({topology.summary()}), expected at least {majority} of "
+            f"{topology.expected}; run check-cluster and repair the other members first"
+        )
+    if routers_ready == 0:
+        reasons.append(
+            "no Router is ready, so downtime cannot be measured; check the Router pods, or set measure=false"
+        )
+    return reasons
+
+
+def choose(topology: Topology, candidates: Sequence[Candidate], to: str | None) -> Choice:
+    """Choose the new primary.
+
+    Args:
+        topology: The group, which must have a primary.
+        candidates: All members except the primary.
+        to: Pod of the requested primary, or None to choose the best candidate.
+
+    Raises:
+        BadParameters: No member runs in pod `to`.
+        Refused: The requested member is not ONLINE, or no member is eligible.
+    """
+    old = topology.primary
+    assert old is not None  # `refusals` has already checked that there is a primary.
+    if to is not None and to == old.pod:
+        return Choice(old, old, f"{to} is already the primary")
+    chosen = _requested_candidate(topology, candidates, to) if to is not None else _best_candidate(candidates)
+    missing = topology.expected - topology.online
+    warnings = [f"{missing} of {topology.expected} members are not ONLINE: run check-cluster"] if missing else []
+    warnings += [f"{chosen.pod}: {obstacle}" for obstacle in chosen.obstacles]
+    if chosen.queue > IN_STEP:
+        delay = f"it has {chosen.queue} transactions left to apply, and no client can write until it has applied them"
+        warnings.append(f"{chosen.pod}: {delay}")
+    descriptions = [
+        f"{candidate.pod}: {candidate}{', chosen' if candidate is chosen else ''}" for candidate in candidates
+    ]
+    return Choice(
+        old=old,
+        new=chosen.member,
+        why="it was requested" if to is not None else RULE,
+        comparison=tuple(descriptions),
+        warnings=tuple(warnings),
+    )
+
+
+def _requested_candidate(topology: Topology, candidates: Sequence[Candidate], to: str) -> Candidate:
+    chosen = next((candidate for candidate in candidates if candidate.pod == to), None)
+    if chosen is None and (to in topology.views or to in topology.unreachable):
+        view = topology.views.get(to)
+        state = next((member.state for member in view.members if member.id == view.own_id), "unknown") if view else ""
+        status = f"it reports its state as {state}" if state else f"it does not respond: {topology.unreachable[to]}"
+        raise Refused(
+            f"Refused, nothing was changed: {to} is not in the group ({status}), and only an ONLINE member can be "
+            f"the primary. Group status: {topology.summary()}. Run check-cluster, or specify a different member."
+        )
+    if chosen is None:
+        members = ", ".join(f"{member.pod or member.host} ({member.state})" for member in topology.members)
+        raise BadParameters(f"No member of {topology.cluster} runs in pod {to!r}. The members are: {members}.")
+    if chosen.member.state != "ONLINE":
+        online = ", ".join(candidate.pod for candidate in candidates if candidate.member.state == "ONLINE")
+        raise Refused(
+            f"Refused, nothing was changed: {to} is {chosen.member.state}, and only an ONLINE member can be the "
+            f"primary. ONLINE secondaries: {online or 'none'}. Wait until it has joined, or specify a different "
+            "member."
+        )
+    return chosen
+
+
+def _best_candidate(candidates: Sequence[Candidate]) -> Candidate:
+    eligible = [candidate for candidate in candidates if candidate.member.state == "ONLINE" and not candidate.obstacles]
+    if not eligible:
+        descriptions = "; ".join(f"{candidate.pod} ({candidate.member.state}): {candidate}" for candidate in candidates)
+        raise Refused(
+            "Refused, nothing was changed: no member is eligible to become the primary. "
+            f"{descriptions or 'There is no other member'}. Repair a member, or choose an ONLINE member with to=POD."
+        )
+    best = choose_primary(
+        [candidate.member for candidate in eligible],
+        {candidate.member.pod: candidate.weight for candidate in eligible if candidate.weight is not None},
+        {candidate.member.id: candidate.queue for candidate in eligible},
+    )
+    return next(candidate for candidate in eligible if candidate.member is best)

@@ -1,0 +1,17 @@
+"""The declaration of `switch-primary`."""
+
+from steps.core.runbook import PREFLIGHT, REPAIR, REPAIR_PRIORITY, Declaration, Disruption
+
+RUNBOOK = Declaration(
+    name="switch-primary",
+    lock=REPAIR,
+    limited=False,
+    priority=REPAIR_PRIORITY,
+    disruptions={"switch-primary": Disruption.SWITCH},
+    dry_run=PREFLIGHT,
+    webhook=("cluster", "to", "measure", "transaction-seconds", "timeout-seconds", "dry-run"),
+)
+
+STEPS = {
+    "switch-primary": ("steps.runbooks.switch_primary.step:switch_primary", "Make another member the primary."),
+}

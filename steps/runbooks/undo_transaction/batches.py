@@ -1,0 +1,259 @@
+"""Applies the inverse row changes in batches. A batch is rolled back and retried if a client holds a lock it needs."""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from itertools import groupby
+from typing import Any
+
+import mysql.connector
+
+from steps.clients.mysql.connection import query
+from steps.clients.mysql.gtid import GtidSet
+from steps.core import polling
+from steps.core.errors import StepError, Temporary
+from steps.runbooks.undo_transaction.checks import Checks, Related
+from steps.runbooks.undo_transaction.definitions import read_fingerprint
+from steps.runbooks.undo_transaction.images import DELETE, INSERT, UPDATE, EventWriter, bitmap
+from steps.runbooks.undo_transaction.server import IDLE_SECONDS, Server, is_permanent
+from steps.runbooks.undo_transaction.staging import Staging
+from steps.runbooks.undo_transaction.store import CHUNK_BYTES, COLUMNS, Change, Store, open_database
+
+BATCH_SECONDS = 0.2
+"""Target duration of a batch. The batch size is adjusted to meet it, which limits how long clients wait for locks."""
+FIRST_BATCH_ROWS = 100
+BUSY_SECONDS = 120.0
+"""How long a batch is retried while clients hold locks on its rows. After that, the undo stops."""
+STALLED_SECONDS = 10
+"""`wait_timeout` while batches run. It is short so that the server releases the row locks of a lost pod."""
+WATCH_SECONDS = 0.02
+
+_BUSY = frozenset({1205, 1213, 1317, 3572})
+"""MySQL errors for lock contention: lock wait timeout, deadlock, a killed lock wait, and a failed NOWAIT."""
+_REJECTED = frozenset({1032, 1062, 1216, 1217, 1451, 1452, 1586, 1761, 1762})
+"""MySQL errors for a missing row, a duplicate key and foreign key violations."""
+_NO_SUCH_TABLE = frozenset({1049, 1146})
+_WAITING = "SELECT 1 FROM performance_schema.data_lock_waits WHERE requesting_thread_id = PS_THREAD_ID({}) LIMIT 1"
+
+_Step = tuple[int, int, bool, bytes]
+"""One row operation, as the tuple (table number, event type, whether to check foreign keys, row images)."""
+
+
+class Stopped(StepError):
+    """The undo cannot continue, and the current batch was rolled back.
+
+    `conflicts` maps the ID of each conflicting change to the reason for the conflict.
+    """
+
+    def __init__(self, message: str, conflicts: dict[int, str] | None = None) -> None:
+        super().__init__(message)
+        self.conflicts = conflicts or {}
+
+
+class Applier:
+    """Undoes the planned changes.
+
+    Args:
+        watcher: A second connection to the primary, used to interrupt a batch that is waiting for a lock.
+    """
+
+    def __init__(
+        self,
+        server: Server,
+        watcher: Any,
+        writer: EventWriter,
+        store: Store,
+        stagings: Sequence[Staging],
+        related: Related,
+        wanted: GtidSet,
+    ) -> None:
+        self._server, self._watcher, self._writer, self._store = server, watcher, writer, store
+        self._stagings, self._related, self._wanted = stagings, related, wanted
+        self._batches = 0
+
+    def run(self, most_rows: int, rows_per_second: int, committed: Callable[[Sequence[Change]], None]) -> None:
+        """Apply all changes that have no conflict, and call `committed` after each batch.
+
+        Raises:
+            Stopped: A conflict arose, a table was altered, or rows stayed locked.
+        """
+        sql = f"SELECT {COLUMNS} FROM changes INDEXED BY in_order WHERE conflict IS NULL ORDER BY level, cycle, tbl, id"
+        most_rows = min(most_rows, rows_per_second or most_rows)
+        size, returned = min(FIRST_BATCH_ROWS, most_rows), deque[Change]()
+        self._server.run(f"SET SESSION lock_wait_timeout = 1, wait_timeout = {STALLED_SECONDS}")
+        try:
+            with closing(self._store.db.execute(sql)) as cursor:
+                changes = map(Change._make, cursor)
+                while batch := self._take(changes, returned, size):
+                    for _ in polling.poll(BUSY_SECONDS, interval=0.05):
+                        started = polling.now()
+                        if self._try(batch):
+                            break
+                        returned.extendleft(reversed(batch))
+                        batch = self._take(changes, returned, size := max(1, len(batch) // 2))
+                    else:
+                        name = self._store.tables[batch[0].table].name
+                        raise Stopped(f"other sessions kept rows of {name} locked for {BUSY_SECONDS:.0f} s")
+                    seconds = max(polling.now() - started, 0.001)
+                    size = max(1, min(most_rows, 2 * size, int(len(batch) * BATCH_SECONDS / seconds) + 10))
+                    committed(batch)
+                    self._pause(started + (len(batch) / rows_per_second if rows_per_second else 0))
+        finally:
+            with suppress(mysql.connector.Error):
+                self._server.run("ROLLBACK")
+                self._server.run(f"SET SESSION lock_wait_timeout = 5, wait_timeout = {IDLE_SECONDS}")
+
+    def _pause(self, until: float) -> None:
+        for _ in polling.poll_until(until, interval=0.02):
+            if until - polling.now() > 1:
+                self._server.run("DO 0")
+
+    def _take(self, changes: Iterator[Change], returned: deque[Change], size: int) -> list[Change]:
+        """Return the next batch of changes.
+
+        Changes that form a dependency cycle are never split across batches. If a cycle does not fit in this batch, the
+        whole cycle moves to the next one.
+        """
+        limit = min(CHUNK_BYTES, self._server.transaction_limit // 4 or CHUNK_BYTES)
+        batch: list[Change] = []
+        used = start = 0
+        while change := (returned.popleft() if returned else next(changes, None)):
+            if not (change.cycle and batch and change.cycle == batch[-1].cycle):
+                start = len(batch)
+            batch.append(change)
+            used += logged_bytes(change.size, 1, bool(change.cycle))
+            if start and (len(batch) > size or used > limit):
+                returned.extendleft(reversed(batch[start:]))
+                return batch[:start]
+        return batch
+
+    def _try(self, batch: list[Change]) -> bool:
+        """Run one batch as a transaction. Return False if it was rolled back because a client holds a lock."""
+        server = self._server
+        try:
+            server.run("BEGIN")
+            # Begin the batch with a row in the progress table, so that later binlog scans recognize it as an undo.
+            values = [self._batches + 1, len(batch), str(self._wanted)]
+            server.run(f"INSERT INTO {server.progress.sql} VALUES (%s, %s, %s)", values)
+            for number in {change.table for change in batch}:
+                self._lock_definition(number)
+            if conflicts := self._conflicts(batch, locking=True):
+                raise Stopped("a row changed during the run", conflicts)
+            with self._yielding() as interrupted:
+                server.send(self._statements(batch))
+            if interrupted:
+                server.run("ROLLBACK")
+                return False
+        except mysql.connector.Error as error:
+            if error.errno not in _BUSY | _REJECTED:
+                if is_permanent(error):
+                    raise Stopped(f"the server rejected a batch with error {error.errno}") from None
+                raise
+            server.run("ROLLBACK")
+            if error.errno in _BUSY:
+                return False
+            server.run("BEGIN")
+            message = f"a row changed during the run, so that the server rejected a batch with error {error.errno}"
+            raise Stopped(message, self._conflicts(batch, locking=False)) from None
+        try:
+            server.run("COMMIT")
+        except mysql.connector.Error as error:
+            # The COMMIT may have succeeded. The next attempt looks for the batch in the binary log to find out.
+            raise Temporary(f"The commit of a batch was not confirmed (error {error.errno}).") from None
+        self._batches += 1
+        return True
+
+    def _lock_definition(self, number: int) -> None:
+        """Hold a table's metadata lock until the batch ends. Raise Stopped if the table was altered after planning."""
+        definition = self._store.tables[number].definition
+        try:
+            self._server.run(f"SELECT 1 FROM {definition.name.sql} LIMIT 0 FOR UPDATE")
+            if read_fingerprint(self._server, definition.name) == definition.fingerprint:
+                return
+        except mysql.connector.Error as error:
+            if error.errno not in _NO_SUCH_TABLE:
+                raise
+        raise Stopped(f"{definition.name} was altered during the run")
+
+    def _conflicts(self, batch: list[Change], *, locking: bool) -> dict[int, str]:
+        tables = self._store.tables
+        # Skip the conflict check for a batch that only inserts into tables without foreign keys.
+        # MySQL itself rejects any duplicate key in such a batch.
+        if locking and not any(change.new or tables[change.table].definition.parents for change in batch):
+            return {}
+        with closing(open_database(":memory:")) as db:
+            checks = Checks(self._server, db, self._related, locking=locking)
+            self._server.run("SAVEPOINT staging")
+            for number in sorted({change.table for change in batch}):
+                checks.examine(self._stagings[number], [change for change in batch if change.table == number])
+            self._server.run("ROLLBACK TO staging")  # Discard the staged rows. The locks on the live rows are kept.
+            checks.resolve()
+            return dict(db.execute("SELECT change, reason FROM conflicts"))
+
+    @contextmanager
+    def _yielding(self) -> Iterator[list[bool]]:
+        """Kill any statement in the `with` block that waits for a row lock.
+
+        This imitates NOWAIT, which is not available for the row events that the BINLOG statement applies.
+        """
+        done, interrupted = threading.Event(), list[bool]()
+
+        def watch() -> None:
+            # If this monitoring query fails, `innodb_lock_wait_timeout` still limits the wait.
+            with suppress(mysql.connector.Error):
+                while not done.wait(WATCH_SECONDS):
+                    if query(self._watcher, _WAITING.format(self._server.id)):
+                        interrupted.append(True)
+                        query(self._watcher, f"KILL QUERY {self._server.id}")
+                        return
+
+        thread = threading.Thread(target=watch, daemon=True)
+        thread.start()
+        try:
+            yield interrupted
+        finally:
+            done.set()
+            thread.join()
+
+    def _statements(self, batch: list[Change]) -> Iterator[bytes]:
+        for (number, kind, checked), steps in groupby(self._steps(batch), lambda step: step[:3]):
+            table = self._store.tables[number]
+            size = len(table.layout.types)
+            columns = bitmap(range(size), size) * (2 if kind == UPDATE else 1)
+            rows = (step[3] for step in steps)
+            yield from self._writer.statements(table.map_body, kind, size, columns, rows, checked=checked)
+
+    def _steps(self, batch: list[Change]) -> Iterator[_Step]:
+        for cycle, group in groupby(batch, lambda change: change.cycle):
+            if not cycle:
+                for _, table, old, new, _, _, _ in group:
+                    kind = UPDATE if old and new else INSERT if old else DELETE
+                    yield table, kind, True, (new or b"") + (old or b"")
+                continue
+            # Changes in a dependency cycle have no valid order, so their rows are replaced without foreign key checks.
+            members = list(group)
+            new_rows = [(change.table, change.new) for change in members if change.new]
+            old_rows = [(change.table, change.old) for change in members if change.old]
+            yield from self._rewrite_checked(new_rows)
+            yield from ((table, DELETE, False, image) for table, image in new_rows)
+            yield from ((table, INSERT, False, image) for table, image in old_rows)
+            yield from self._rewrite_checked(old_rows)
+
+    def _rewrite_checked(self, rows: list[tuple[int, bytes]]) -> Iterator[_Step]:
+        """Delete and reinsert child rows, with foreign key checks enabled for the insert.
+
+        The checks add the parent rows to the transaction's write set. Otherwise a secondary could apply this batch in
+        parallel with a later client transaction that changes a parent row.
+        """
+        for table, image in rows:
+            if self._store.tables[table].definition.parents:
+                yield table, DELETE, False, image
+                yield table, INSERT, True, image
+
+
+def logged_bytes(image_bytes: int, rows: int, in_cycle: bool) -> int:
+    """Return an upper bound on the bytes that rows add to a transaction, including event headers and the write set."""
+    return 3 * (image_bytes + 500 * rows) if in_cycle else image_bytes + 200 * rows

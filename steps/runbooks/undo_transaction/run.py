@@ -1,0 +1,243 @@
+"""Plans an undo and applies it. After a failover, it plans again from the binary log."""
+
+from __future__ import annotations
+
+import sqlite3
+import tempfile
+from collections.abc import Sequence
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+
+import mysql.connector
+
+from steps.clients.mysql.connection import SERVER_PORT, session
+from steps.clients.mysql.gtid import GtidSet
+from steps.cluster.work_tables import remove_leftovers
+from steps.core import polling
+from steps.core.errors import Refused, StepError, Temporary
+from steps.core.log import Progress, log
+from steps.core.report.text import counted
+from steps.runbooks.undo_transaction import samples
+from steps.runbooks.undo_transaction.batches import Applier, Stopped, logged_bytes
+from steps.runbooks.undo_transaction.checks import Checks, Related
+from steps.runbooks.undo_transaction.images import EventWriter
+from steps.runbooks.undo_transaction.ordering import order
+from steps.runbooks.undo_transaction.request import CONFLICTS_FILE, Cluster, Request
+from steps.runbooks.undo_transaction.result import Result, Verdict
+from steps.runbooks.undo_transaction.scan import Scan, cannot_undo
+from steps.runbooks.undo_transaction.server import INTERRUPTED, WRITER_LOCK, Server, is_permanent
+from steps.runbooks.undo_transaction.source import Log, find_extent
+from steps.runbooks.undo_transaction.staging import Staging
+from steps.runbooks.undo_transaction.store import SIZE, Change, Store, chunks
+
+FAILOVER_SECONDS = 180.0
+"""How long to retry after temporary failures. The timeout restarts whenever an attempt has committed a batch."""
+_OVERHEAD_BYTES = 4096
+
+
+def undo(cluster: Cluster, request: Request, folder: Path) -> Result:
+    """Plan an undo, and apply it if requested. The list of conflicts is written to `folder`.
+
+    Raises:
+        Temporary: The primary or the bucket stayed unavailable. Calling this again resumes the undo.
+    """
+    deadline = polling.now() + FAILOVER_SECONDS
+    undone, uncounted = 0, request.resumed
+    while True:
+        for _ in (wait := polling.poll_until(deadline, interval=1.0)):
+            attempt = _Attempt(cluster, request, folder / CONFLICTS_FILE, undone, uncounted)
+            try:
+                return attempt.run()
+            except Temporary as error:
+                if request.should_stop() or (wait.expired and not attempt.has_committed):
+                    raise
+                log("undo-interrupted", reason=str(error))
+            undone, uncounted = attempt.result.undone, attempt.result.uncounted
+            if attempt.has_committed:
+                deadline = polling.now() + FAILOVER_SECONDS
+                break
+
+
+class _Attempt:
+    """One attempt to plan and apply the undo on the current primary.
+
+    Args:
+        undone: Number of rows that earlier attempts changed. It is reported if this attempt cannot read the binlog.
+        uncounted: Whether earlier attempts may have changed more rows than `undone`.
+    """
+
+    def __init__(self, cluster: Cluster, request: Request, conflicts: Path, undone: int, uncounted: bool) -> None:
+        self._cluster, self._request, self._conflicts = cluster, request, conflicts
+        self._result = Result(cluster.name, request.gtids, undone=undone, uncounted=uncounted)
+        self._has_read_progress = False
+        self.has_committed = False
+
+    @property
+    def result(self) -> Result:
+        return self._result
+
+    def run(self) -> Result:
+        cluster, request, result = self._cluster, self._request, self._result
+        self._address = address = cluster.primary()
+        self._conflicts.write_text("table,key,conflict\n")
+        try:
+            with ExitStack() as stack:
+                primary = session(address, SERVER_PORT, cluster.credentials, what="the primary", read_timeout=120)
+                self._server = Server(stack.enter_context(primary), request.workflow)
+                if request.apply:
+                    self._server.take_over(WRITER_LOCK)
+                folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="undo-"))
+                self._store = stack.enter_context(closing(Store(Path(folder))))
+                try:
+                    self._run()
+                except BaseException as error:
+                    with suppress(mysql.connector.Error):
+                        self._clean_up()
+                    if isinstance(error, mysql.connector.Error) and error.errno in INTERRUPTED:
+                        raise Temporary(f"The primary interrupted the undo with error {error.errno}.") from None
+                    raise
+                self._clean_up()
+        except Refused as error:
+            self._record_refusal(str(error))
+        except sqlite3.OperationalError as error:
+            advice = "It needs free space in /tmp for about twice the size of the transactions"
+            raise StepError(f"The step cannot use its work file ({error}). {advice}.") from error
+        return result
+
+    def _record_refusal(self, message: str) -> None:
+        result = self._result
+        if result.undone or result.uncounted:
+            result.verdict, result.problem = Verdict.INCOMPLETE, message.removeprefix(Refused.UNCHANGED).rstrip(".")
+            return
+        if self._request.apply and not self._has_read_progress:
+            # Say "this attempt changed nothing", because an earlier pod may have changed rows.
+            # After `argo retry`, `resumed` is false if the earlier pod had released the cluster lock.
+            message = message.replace(Refused.UNCHANGED, "Refused, this attempt changed nothing: ")
+        result.verdict, result.problem = Verdict.REFUSED, message
+
+    def _clean_up(self) -> None:
+        self._server.run("ROLLBACK")
+        self._server.drop_work_tables()
+        remove_leftovers(self._server.connection)
+
+    def _run(self) -> None:
+        cluster, request, result, server = self._cluster, self._request, self._result, self._server
+        credentials, wanted = cluster.credentials, request.gtids
+        extent = find_extent(cluster.archives(), cluster.created, self._address, credentials, wanted, request.history)
+        position = Log(extent, wanted, self._address, credentials, cluster.keyring)
+        server.create_progress_table()
+        scan = Scan(server, position, self._store, wanted)
+        scan.read()
+        self._count_batches(scan)
+        if scan.problems:
+            raise scan.problems[0]
+        server.describe_format(position.format_description)
+        self._writer = EventWriter(server.server_id, position.checksum_bytes)
+        try:
+            self._plan()
+        except mysql.connector.Error as error:
+            if is_permanent(error):
+                cannot_undo(f"the server cannot compare the logged rows with the live tables ({error})")
+            raise
+        log("undo-planned", rows=result.planned, conflicts=result.conflicts, tables=len(result.tables))
+        if result.conflicts and not request.skip_conflicts:
+            problem = f"{counted(result.conflicts, 'row')} cannot be restored without overwriting later changes"
+            raise Refused.because([f"{problem}. See the report, and set on-conflict=skip to undo the other rows"])
+        if not (result.planned or result.conflicts or result.undone):
+            result.verdict = Verdict.NOTHING_TO_DO
+        elif request.apply:
+            # Mark the count of undone rows as uncertain until the binlog is reread, in case a COMMIT goes unconfirmed.
+            result.uncounted = True
+            self._apply()
+            scan.read_new_batches()
+            self._count_batches(scan)
+            result.verdict = Verdict.INCOMPLETE if result.conflicts or result.problem else Verdict.UNDONE
+
+    def _count_batches(self, scan: Scan) -> None:
+        result = self._result
+        result.committed, result.undo_gtids = scan.committed, GtidSet.of(batch.gtid for batch in scan.batches)
+        result.undone = sum(batch.rows for batch in scan.batches if batch.run == self._server.progress)
+        result.undone_earlier = sum(batch.rows for batch in scan.batches) - result.undone
+        result.uncounted = False
+        self._has_read_progress = True
+
+    def _plan(self) -> None:
+        server, store = self._server, self._store
+        store.finish()
+        self._check_row_sizes()
+        self._stagings = [Staging(server, self._writer, table) for table in store.tables]
+        self._related = Related(server, {table.name: table.definition for table in store.tables})
+        checks = Checks(server, store.db, self._related)
+        bar = Progress("Checking rows", store.value("SELECT COUNT(*) FROM changes"), "rows")
+        for staging in self._stagings:
+            # Check even the changes that already have a conflict, in order to find the changes that depend on them.
+            # If such a dependency were missed, a restored child could reference a new row that reuses its parent's key.
+            for chunk in chunks(store.changes(f"tbl = {staging.table.number}")):
+                server.run("BEGIN")
+                checks.examine(staging, chunk)
+                server.run("ROLLBACK")
+                bar.advance(len(chunk))
+                if reason := self._request.should_stop():
+                    raise Temporary(f"Planning was interrupted because {reason}.")
+        checks.resolve()
+        order(store)
+        self._tables = [samples.describe_table(server, store, staging) for staging in self._stagings]
+        self._list_conflicts()
+        self._check_cycles()
+
+    def _list_conflicts(self) -> None:
+        samples.list_conflicts(self._server, self._store, self._stagings, self._tables, self._conflicts)
+        self._result.tables = [table for table in self._tables if table.planned or table.conflicts]
+
+    def _check_row_sizes(self) -> None:
+        size, number = self._store.db.execute(f"SELECT MAX({SIZE}), tbl FROM changes").fetchone()
+        if size:
+            table = self._store.tables[number]
+            # The BINLOG statement encodes events in base64, which adds a third to their size.
+            needed = (size + len(table.map_body) + _OVERHEAD_BYTES) * 4 // 3
+            self._check_limit(f"a row of {table.name}", needed, "max_allowed_packet", self._server.packet_limit)
+            self._check_transaction(f"a row of {table.name}", logged_bytes(size, 1, in_cycle=False))
+
+    def _check_cycles(self) -> None:
+        cycles = f"SELECT COUNT(*), SUM({SIZE}), tbl FROM changes WHERE conflict IS NULL AND cycle GROUP BY cycle"
+        for rows, size, number in self._store.db.execute(cycles):
+            what = f"a group of {rows:,} rows in {self._store.tables[number].name} that depend on each other"
+            if rows > self._request.batch_rows:
+                advice = f"Set batch-rows={rows} if clients can wait for that batch, or use recover-table"
+                raise Refused.because([f"{what} must be undone in one batch. {advice}"])
+            self._check_transaction(what, logged_bytes(size, rows, in_cycle=True))
+
+    def _check_transaction(self, what: str, size: int) -> None:
+        size += _OVERHEAD_BYTES + len(str(self._request.gtids))
+        self._check_limit(what, size, "group_replication_transaction_size_limit", self._server.transaction_limit)
+
+    def _check_limit(self, what: str, needed: int, variable: str, limit: int) -> None:
+        if 0 < limit < needed:
+            problem = f"{what} needs {needed:,} bytes, but {variable} is {limit:,}"
+            raise Refused.because([f"{problem}. Increase it with set-config, or use recover-table"])
+
+    def _apply(self) -> None:
+        request, store = self._request, self._store
+        bar = Progress("Undoing rows", self._result.planned, "rows")
+
+        def committed(batch: Sequence[Change]) -> None:
+            self.has_committed = True
+            self._result.undone += len(batch)
+            for change in batch:
+                self._tables[change.table].undone += 1
+            bar.advance(len(batch))
+            if (reason := request.should_stop()) and bar.done < bar.total:
+                raise Temporary(f"The undo stopped between two batches, because {reason}. Run it again to resume.")
+
+        with session(self._address, SERVER_PORT, self._cluster.credentials, what="the primary") as watcher:
+            applier = Applier(self._server, watcher, self._writer, store, self._stagings, self._related, request.gtids)
+            try:
+                applier.run(request.batch_rows, request.rows_per_second, committed)
+            except Stopped as stop:
+                self._result.problem = str(stop)
+                if stop.conflicts:
+                    rows = [(reason, number) for number, reason in stop.conflicts.items()]
+                    store.db.executemany("UPDATE changes SET conflict = ? WHERE id = ?", rows)
+                    self._list_conflicts()
+            else:
+                bar.finish()

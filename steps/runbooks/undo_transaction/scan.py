@@ -1,0 +1,297 @@
+"""Reads the transactions to undo and all later transactions from the binlog, and records the row changes in a `Store`.
+
+Transactions that cannot be undone exactly are refused.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from datetime import datetime
+from itertools import pairwise
+from typing import NamedTuple, NoReturn
+
+from steps.backups.binlogs.statements.query_event import is_begin, read_query
+from steps.backups.binlogs.statements.statement import Statement, parse
+from steps.backups.dumps.server_schema import SYSTEM_SCHEMAS
+from steps.clients.mysql.binlog.events import HEADER, QUERY, Event, Transaction, event_body
+from steps.clients.mysql.binlog.payload import plain_events
+from steps.clients.mysql.binlog.row_images import CASCADES_LOGGED, NO_FOREIGN_KEY_CHECKS, Row, flags_of, read_rows
+from steps.clients.mysql.binlog.rows import (
+    JSON,
+    PARTIAL_UPDATE,
+    ROW_EVENTS,
+    TABLE_ID,
+    TABLE_MAP,
+    TableMap,
+    read_table_map,
+)
+from steps.clients.mysql.gtid import Gtid, GtidSet
+from steps.clients.mysql.tokens import Name
+from steps.cluster.work_tables import SCHEMA, WORK_TABLE
+from steps.core.errors import Refused
+from steps.runbooks.undo_transaction.definitions import read_definition
+from steps.runbooks.undo_transaction.images import bitmap, full_image, rows_of, split_images, whole_event
+from steps.runbooks.undo_transaction.server import Server
+from steps.runbooks.undo_transaction.source import Log
+from steps.runbooks.undo_transaction.store import KeyedImage, Store, Table
+
+_INCIDENT, _XA_PREPARE = 26, 38
+_RowChange = tuple[KeyedImage | None, KeyedImage | None, bytes | None]
+
+
+class Batch(NamedTuple):
+    """One transaction that an undo-transaction run has committed.
+
+    Attributes:
+        run: Name of the table in which the run records its progress, with one row per batch.
+        undoes: The GTID set that the run was asked to reverse.
+    """
+
+    gtid: Gtid
+    run: Name
+    rows: int
+    undoes: GtidSet
+
+
+def cannot_undo(problem: str) -> NoReturn:
+    raise Refused.because([f"{problem}. Use recover-table instead"])
+
+
+def read_batch(gtid: Gtid, event: Event, layout: TableMap, checksum_bytes: int) -> Batch | None:
+    """Parse an insert into an undo's progress table and return its batch. Return None for any other row event."""
+    match = WORK_TABLE.fullmatch(layout.table) if layout.schema == SCHEMA else None
+    if not match or match[2] or not (values := next(read_rows(event, layout, checksum_bytes)).after):
+        return None
+    rows, undoes = int.from_bytes(values[1] or b"", "little"), GtidSet.parse((values[2] or b"")[4:].decode())
+    return Batch(gtid, Name(layout.schema, layout.table), rows, undoes)
+
+
+class Scan:
+    """Finds the rows changed by the transactions to undo (`wanted`), and tracks them through all later transactions.
+
+    Changes made by an earlier undo of `wanted`, or by a reversal of that undo, are merged into the tracked changes. A
+    row that is already restored therefore has no net change. This lets an interrupted undo resume, even if its last
+    COMMIT was not confirmed.
+
+    Attributes:
+        batches: The committed batches that undo the wanted transactions and have not been undone themselves.
+        committed: Commit times of the first and last wanted transaction.
+        problems: Reasons to refuse the undo. The scan continues after a problem, so that `batches` is complete.
+    """
+
+    def __init__(self, server: Server, log: Log, store: Store, wanted: GtidSet) -> None:
+        self._server, self._log, self._store, self._wanted = server, log, store, wanted
+        self._tables: dict[Name, Table] = {}
+        self._merged, self._earlier = wanted, log.known
+        self._skipped: list[Gtid] = []
+        self._prepared: dict[str, Gtid] = {}
+        self._cascades_unknown = self._only_batches = False
+        self.batches: list[Batch] = []
+        self.committed: list[datetime] = []
+        self.problems: list[Refused] = []
+
+    def read(self) -> None:
+        """Read the binlog up to the latest committed transaction.
+
+        When a table first appears in the binlog, its definition is read from the live server. That definition may
+        reflect DDL that has not been scanned yet. The scan therefore catches up repeatedly, until a pass finds no new
+        table.
+        """
+        tables = -1
+        while tables != len(self._tables):
+            tables = len(self._tables)
+            self._read_to_present()
+        for gtid in self._prepared.values():
+            self.problems.append(Refused.because([f"{gtid} prepared an XA transaction that has not been committed"]))
+        self._only_batches = True
+
+    def read_new_batches(self) -> None:
+        self._read_to_present()
+
+    def _read_to_present(self) -> None:
+        with closing(self._log.read_until(self._server.executed())) as transactions:
+            for transaction, reader in transactions:
+                self._server.keep_alive()
+                if transaction.gtid in self._wanted:
+                    self.committed = [*self.committed[:1], transaction.committed]
+                elif not self.committed:
+                    self._skipped.append(transaction.gtid)
+                    continue
+                if self._skipped:
+                    self._earlier, self._skipped = self._earlier | GtidSet.of(self._skipped), []
+                try:
+                    self._read_transaction(transaction, reader.checksum_bytes)
+                except Refused as error:
+                    self.problems.append(error)
+                    self._only_batches = True
+
+    def _read_transaction(self, transaction: Transaction, checksum: int) -> None:
+        gtid, batch = transaction.gtid, None
+        wanted = merged = gtid in self._wanted
+        maps: dict[bytes, tuple[Event, TableMap]] = {}
+        for event in plain_events(transaction.events, checksum):
+            if event.type == TABLE_MAP:
+                maps[event.data[TABLE_ID]] = event, read_table_map(event, checksum)
+            elif event.type in ROW_EVENTS:
+                map_event, layout = maps[event.data[TABLE_ID]]
+                if batch is None and (batch := read_batch(gtid, event, layout, checksum)):
+                    merged = wanted or self._add_batch(batch)
+                elif self._only_batches:
+                    return
+                elif merged:
+                    table = self._table(gtid, map_event, layout, checksum)
+                    self._merge(gtid, table, whole_event(event), checksum, may_cascade=batch is None)
+                elif known := self._tables.get(Name(layout.schema, layout.table)):
+                    self._note_other(gtid, known, whole_event(event), layout, checksum, batch)
+            elif self._only_batches:
+                continue
+            elif event.type == QUERY and not is_begin(event, checksum):
+                query = read_query(event, checksum, whole=False)
+                statement = parse(query.readable, query.schema, query.sql_mode, bool(self._server.folds_case))
+                self._read_statement(gtid, statement, wanted)
+            elif event.type == _XA_PREPARE and event.data[HEADER.size]:
+                # The one-phase flag is set (XA COMMIT ... ONE PHASE), so the transaction does not stay prepared.
+                self._prepared = {xid: other for xid, other in self._prepared.items() if other != gtid}
+            elif event.type == _INCIDENT:
+                cannot_undo(f"the binary log reports lost events at {gtid}")
+
+    def _add_batch(self, batch: Batch) -> bool:
+        """Record a committed batch of an earlier undo if it is relevant, and return whether it was recorded.
+
+        A batch is relevant if it undoes the requested transactions, or if it reverses another relevant batch.
+        """
+        if not self._merged.contains(batch.undoes):
+            return False
+        self._merged |= GtidSet.of([batch.gtid])
+        self.batches = [other for other in self.batches if other.gtid not in batch.undoes]
+        if self._wanted.contains(batch.undoes):
+            self.batches.append(batch)
+        return True
+
+    def _read_statement(self, gtid: Gtid, statement: Statement, wanted: bool) -> None:
+        if statement.verb == "XA":
+            _, action, xid = statement.sql.split(" ", 2)
+            if action == "START" and wanted:
+                self._prepared[xid] = gtid
+            elif action == "ROLLBACK" and xid in self._prepared:
+                raise Refused.because([f"the XA transaction {self._prepared.pop(xid)} was rolled back. Omit it"])
+            elif action == "COMMIT" and not self._prepared.pop(xid, None) and wanted:
+                problem = f"{gtid} only commits an XA transaction. Add the GTID of its XA PREPARE, which has the rows"
+                raise Refused.because([problem])
+            return
+        names = [name for name in (*statement.names, statement.table) if name]
+        if statement.verb in ("SAVEPOINT", "COMMIT") or (names and all(name.schema == SCHEMA for name in names)):
+            return
+        what = f"{statement.verb} {statement.kind}".strip()
+        if wanted:
+            cannot_undo(f"{gtid} is a statement ({what}), and only row changes can be undone")
+        if statement.kind == "SCHEMA" and statement.verb == "DROP":
+            names = [name for name in self._tables if name.schema == names[0].schema]
+        elif statement.kind == "INDEX":
+            names = names[1:]
+        elif statement.kind == "TABLE" and statement.verb in ("ALTER", "DROP", "RENAME", "TRUNCATE"):
+            names += filter(None, [statement.exchanged])
+        else:
+            return
+        for name in names:
+            if name in self._tables and "TEMPORARY" not in statement.modifiers:
+                cannot_undo(f"{name} was altered since, by {gtid} ({what})")
+        words = [token.word for token in statement.body.tokens]
+        drops_key = any(pair in (("DROP", "FOREIGN"), ("DROP", "CONSTRAINT")) for pair in pairwise(words))
+        if self._cascades_unknown and drops_key:
+            cannot_undo(f"{gtid} dropped a constraint of {names[0]}, which may have had cascades that were not logged")
+
+    def _table(self, gtid: Gtid, event: Event, layout: TableMap, checksum: int) -> Table:
+        name = Name(layout.schema, layout.table)
+        if table := self._tables.get(name):
+            if table.layout != layout:
+                cannot_undo(f"{name} was altered before {gtid}")
+            return table
+        if name.schema in SYSTEM_SCHEMAS:
+            raise Refused.because([f"{gtid} changes {name}, which belongs to the server, the operator or Tiphys"])
+        definition = read_definition(self._server, name)
+        if definition is None:
+            cannot_undo(f"{name} was dropped or renamed since")
+        if definition.key is None or definition.engine != "InnoDB":
+            cannot_undo(f"{name} is not an InnoDB table with a primary key")
+        if layout.columns is None:
+            cannot_undo(f"{name} has a column of an unknown type")
+        if len(layout.types) < len(definition.columns):
+            cannot_undo(f"{name} was altered since: it has more columns than in {gtid}")
+        if any(index.unique and " array)" in part.expression for index in definition.indexes for part in index.parts):
+            cannot_undo(f"{name} has a unique multi-valued index, which cannot be checked for conflicts")
+        table = self._tables[name] = Table(len(self._tables), definition, layout, event_body(event, checksum)[6:])
+        self._store.tables.append(table)
+        return table
+
+    def _merge(self, gtid: Gtid, table: Table, event: Event, checksum: int, *, may_cascade: bool) -> None:
+        body, at, complete = rows_of(event, checksum)
+        if not complete:
+            cannot_undo(f"{gtid} has incomplete row images of {table.name}, because binlog_row_image was not FULL")
+        kind = ROW_EVENTS[event.type]
+        table.interleaved |= table.written_by_others and may_cascade
+        unlogged = may_cascade and kind != "insert" and not flags_of(event) & (CASCADES_LOGGED | NO_FOREIGN_KEY_CHECKS)
+        self._cascades_unknown |= unlogged
+        rows: list[_RowChange] = []
+        if event.type == PARTIAL_UPDATE:
+            rows = [_partial_update(table, row) for row in read_rows(event, table.layout, checksum)]
+        elif kind == "delete":
+            self._store.add_deletes(table, split_images(body, at, table.key))
+        elif kind == "insert":
+            rows = [(None, after, None) for after in split_images(body, at, table.key)]
+        else:
+            images = split_images(body, at, table.key)
+            rows = [(before, after, None) for before, after in zip(images[::2], images[1::2], strict=True)]
+        for key in table.definition.children if unlogged else ():
+            if key.on_delete if kind == "delete" else key.on_update and _changes(table, key.parent_columns, rows):
+                cannot_undo(
+                    f"{gtid} may have cascaded through the foreign key {key}. The server did not log those changes, "
+                    "because it is older than MySQL 9.6 or uses innodb_native_foreign_keys"
+                )
+        is_undo = gtid not in self._wanted
+        for row in rows:
+            self._store.add(table, *row, is_undo)
+
+    def _note_other(
+        self, gtid: Gtid, table: Table, event: Event, layout: TableMap, checksum: int, batch: Batch | None
+    ) -> None:
+        """Record the keys of the rows that were changed by a transaction that is not being undone."""
+        if layout.columns != table.layout.columns:
+            cannot_undo(f"{table.name} was altered before {gtid}")
+        body, at, complete = rows_of(event, checksum)
+        if complete and event.type != PARTIAL_UPDATE:
+            keys = {key for key, _ in split_images(body, at, table.key)}
+        else:
+            rows = read_rows(event, layout, checksum)
+            images = (image for row in rows for image in (row.before, (row.before or {}) | (row.after or {})) if image)
+            keys = {table.key.of_values(image) for image in images if image.keys() >= set(table.key.positions)}
+        table.written_by_others = True
+        if batch and not batch.undoes & (self._earlier | self._merged):
+            self._store.untouch(table, keys, batch.undoes)
+        else:
+            self._store.touch(table, keys, str(gtid))
+
+
+def _changes(table: Table, columns: tuple[str, ...], rows: list[_RowChange]) -> bool:
+    """Return whether an update changes any of the columns."""
+    read = table.projection(table.definition.positions(table.definition.named(columns))).read
+    return any(before and after and read(before[1])[0] != read(after[1])[0] for before, after, _ in rows)
+
+
+def _partial_update(table: Table, row: Row) -> _RowChange:
+    """Convert a partial JSON update to a before image, an after image and a patch.
+
+    The after image still contains the old JSON documents. The patch contains the changes to those documents.
+    """
+    assert row.before is not None and row.after is not None
+    after = row.after | {position: row.before[position] for position in row.diffs}
+    patch, changed = None, sorted(row.diffs)
+    if changed:
+        documents = [position for position, code in enumerate(table.layout.types) if code == JSON]
+        columns = bitmap(changed, len(table.definition.columns) + 1)
+        partial = bitmap(
+            map(documents.index, changed), [column.kind for column in table.definition.columns].count("json")
+        )
+        patch = b"".join([columns, b"\1", partial, bitmap([], len(changed)), *(row.after[at] or b"" for at in changed)])
+    key = table.key.of_values
+    return (key(row.before), full_image(row.before)), (key(after), full_image(after)), patch

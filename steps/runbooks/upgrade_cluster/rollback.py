@@ -1,0 +1,276 @@
+"""Rolls back a failed upgrade. The rollback is idempotent, and needs only the state saved in the cluster lock.
+
+`spec.version` is restored first. Pods that failed with the new version are then deleted, because a StatefulSet
+does not replace them. Upgraded members are downgraded one at a time, as in a rolling restart. If a newer series has
+already changed their data files, nothing is forced and the group keeps serving.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from steps.clients.kube.client import Kube, Object
+from steps.clients.kube.errors import Conflict, NotFound
+from steps.clients.kube.pods import is_ready, name_of
+from steps.clients.mysql.connection import Credentials
+from steps.cluster.changes.down_members import suspend_rollback, wait_for_members
+from steps.cluster.changes.restart import restart
+from steps.cluster.changes.restart_plan import SERVER_CONTAINER, SPARED, Method, RestartOptions, server_instance
+from steps.cluster.credentials import root_credentials
+from steps.cluster.locks.cluster_lock import ClusterLock, read_annotation
+from steps.cluster.locks.record import rebuild_advice
+from steps.cluster.operator.images import ROUTER_CONTAINER, has_run, resume_updates, tag, template_tag
+from steps.cluster.version_path import Back
+from steps.cluster.waiting import ClusterSnapshot, read_cluster, wait_until
+from steps.core.errors import Refused, StepError, Temporary, TimedOut
+from steps.core.log import log
+from steps.core.polling import now, poll
+
+ROLLBACK_FAILED = "THE ROLLBACK ALSO FAILED"
+"""Prefix of the message that `try_rollback` returns after a failed rollback."""
+NAME = "upgrade-cluster"
+"""Name of the step. It is also stored in the `fault` field of the cluster lock."""
+OPERATOR_SECONDS = 120.0
+"""Time allowed for the operator to update the pod templates to a new version."""
+MEMBER_SECONDS = 720.0
+"""Time allowed for a member to rejoin the group after its pod was recreated."""
+ROUTERS_SECONDS = 300.0
+REVISION_LABEL = "controller-revision-hash"
+
+
+class RollbackNotPossible(Refused):
+    """An in-place rollback is impossible, because data files were upgraded or another client changed spec.version."""
+
+
+def set_version(kube: Kube, cluster: str, version: str, router: str | None) -> None:
+    """Set the version of the servers and Routers in the InnoDBCluster.
+
+    Args:
+        router: New value of ``spec.router.version``, or None if the cluster does not set it.
+    """
+    spec: dict[str, Any] = {"version": version}
+    if router is not None:
+        spec["router"] = {"version": router}
+    kube.patch("innodbclusters", cluster, {"spec": spec})
+
+
+def wait_for_operator(
+    kube: Kube, cluster: str, version: str, router: str | None, seconds: float, check: Callable[[], None] = lambda: None
+) -> None:
+    """Wait until the operator has updated the pod templates to the given versions, or raise TimedOut.
+
+    Args:
+        check: Called before each attempt. If it raises, the wait ends.
+    """
+    names = {"statefulsets": cluster, "deployments": f"{cluster}-router"}
+    expected = {"statefulsets": version, "deployments": router if router is not None else version}
+    for _ in poll(seconds, interval=0.5):
+        check()
+        servers = kube.get("statefulsets", cluster)
+        routers = kube.find("deployments", names["deployments"])
+        current_tags = {"statefulsets": template_tag(servers, SERVER_CONTAINER)}
+        if routers is not None:
+            current_tags["deployments"] = template_tag(routers, ROUTER_CONTAINER)
+        if all(current_tags[kind] == expected[kind] for kind in current_tags):
+            return
+    details = ", ".join(f"{kind} {names[kind]} {found_tag or '(no tag)'}" for kind, found_tag in current_tags.items())
+    raise TimedOut(
+        f"The operator did not apply spec.version={version} within {seconds:.0f} s. The pod templates have: "
+        f"{details}. For the reason, see the events in kubectl describe innodbcluster {cluster}. If the version is "
+        "newer than the operator, upgrade the operator first."
+    )
+
+
+def wait_for_routers(
+    kube: Kube,
+    cluster: str,
+    credentials: Credentials,
+    version: str,
+    *,
+    seconds: float,
+    check: Callable[[ClusterSnapshot], None] = lambda snapshot: None,
+) -> None:
+    """Wait until every Router has the given image tag and is ready.
+
+    Args:
+        check: Called with each snapshot. If it raises, the wait ends.
+
+    Raises:
+        TimedOut: The Routers were not ready within `seconds`.
+    """
+
+    def unmet(snapshot: ClusterSnapshot) -> str:
+        check(snapshot)
+        expected = int((snapshot.cluster["spec"].get("router") or {}).get("instances", 0))
+        upgraded = [pod for pod in snapshot.routers if tag(pod["spec"], ROUTER_CONTAINER) == version and is_ready(pod)]
+        if len(upgraded) == len(snapshot.routers) >= expected:
+            return ""
+        return f"Routers of version {version} ready: {len(upgraded)} of {expected} ({len(snapshot.routers)} pods)"
+
+    goal, deadline = f"{cluster}: Routers of version {version}", now() + seconds
+    wait_until(kube, cluster, credentials, unmet, what=goal, deadline=deadline)
+
+
+def roll_back(kube: Kube, cluster: str, lock: ClusterLock) -> list[str]:
+    """Restore the version that a cluster had before an upgrade, and return a description of each change.
+
+    Nothing is done if the cluster has been deleted.
+
+    Args:
+        lock: The cluster lock that the upgrade acquired.
+
+    Raises:
+        RollbackNotPossible: An in-place rollback is impossible. The message names the alternatives.
+        Temporary: The rollback should be retried later.
+        StepError: A member does not rejoin with the old version either.
+    """
+    resource = kube.find("innodbclusters", cluster)
+    before = lock.previous_state
+    if resource is None or not before.get("version") or resource["metadata"].get("deletionTimestamp"):
+        return []
+    old, router = str(before["version"]), before.get("router")
+    current = str(resource["spec"].get("version") or "")
+    if current not in ("", old, str(before.get("target"))):
+        raise RollbackNotPossible(
+            f"spec.version of {cluster} is {current}, which this run did not set, so it was not changed."
+        )
+    credentials = root_credentials(kube, resource)
+    changes = []
+    _require_rollback_possible(kube.servers(cluster), before)
+    if current == str(before.get("target")) != old:
+        set_version(kube, cluster, old, router)
+        changes.append(f"spec.version set back to {old}")
+        log("version-restored", cluster=cluster, version=old)
+    wait_for_operator(kube, cluster, old, router, OPERATOR_SECONDS)
+    changes += _delete_broken(kube, read_cluster(kube, cluster, credentials), old)
+    if down := wait_for_members(kube, cluster, credentials, MEMBER_SECONDS):
+        return [*changes, _finish_without(kube, cluster, lock, old, down)]
+    changes += _restore_servers(kube, cluster, credentials, lock, old)
+    wait_for_routers(kube, cluster, credentials, router or old, seconds=ROUTERS_SECONDS)
+    # Re-enable rolling updates last, so that the StatefulSet does not start replacing pods during the rollback.
+    resume_updates(kube, cluster)
+    log("upgrade-rolled-back", cluster=cluster, version=old)
+    return changes
+
+
+def _require_rollback_possible(servers: list[Object], before: Mapping[str, Any]) -> None:
+    if before.get("back", Back.IN_PLACE) == Back.IN_PLACE:
+        return
+    target = str(before.get("target"))
+    changed = [name_of(pod) for pod in servers if tag(pod["spec"], SERVER_CONTAINER) == target and has_run(pod)]
+    if changed and len(servers) == 1:
+        raise RollbackNotPossible(
+            f"{changed[0]}, the only server, has already run {target}, and {before['version']} cannot use "
+            f"data files of another series, so nothing was rolled back. Fix the server and run {NAME} with "
+            f"version={target} again, or restore a backup into a new cluster of version {before['version']}."
+        )
+    if changed:
+        subject = f"{', '.join(changed)} {'has' if len(changed) == 1 else 'have'}"
+        raise RollbackNotPossible(
+            f"{subject} already run {target}, and {before['version']} cannot use data files of "
+            "another series, so nothing was rolled back. The group keeps serving with both versions, and the "
+            f"StatefulSet does not replace pods (update strategy OnDelete). Either fix the cause and run {NAME} with "
+            f"version={target} again to resume, or follow the rollback plan that the run printed."
+        )
+
+
+def _delete_broken(kube: Kube, snapshot: ClusterSnapshot, old: str) -> list[str]:
+    """Delete the server pods that are not ready and whose image is not version `old`.
+
+    The StatefulSet does not replace these pods by itself. A pod is kept if its member is still ONLINE and the group
+    would lose its quorum without it.
+    """
+    changes = []
+    voting = {member.pod for member in snapshot.topology.members if member.state == "ONLINE"}
+    for pod in sorted(snapshot.servers, key=lambda server: name_of(server) in voting):
+        name, version = name_of(pod), tag(pod["spec"], SERVER_CONTAINER)
+        if version == old or is_ready(pod):
+            continue
+        if name in voting and 1 < snapshot.topology.expected >= 2 * (len(voting) - 1):
+            log("deletion-skipped", pod=name, why=f"it is not ready, but the group needs its vote: {sorted(voting)}")
+            continue
+        try:
+            kube.delete("pods", name, uid=str(pod["metadata"]["uid"]))
+        except (NotFound, Conflict):
+            continue
+        voting.discard(name)
+        log("pod-deleted", pod=name, why=f"it did not start with {version}")
+        changes.append(f"deleted pod {name}, which did not start")
+    return changes
+
+
+def _finish_without(kube: Kube, cluster: str, lock: ClusterLock, old: str, down: list[str]) -> str:
+    """Finish a rollback while members are down, and return advice. Raise StepError if a pod must still be replaced.
+
+    Replacing a pod now would risk the quorum, and the StatefulSet replaces every pod of another revision as soon as its
+    rolling updates are enabled.
+    """
+    revision = (kube.get("statefulsets", cluster).get("status") or {}).get("updateRevision")
+    outdated = [
+        f"pod {name_of(pod)} must be replaced"
+        for pod in kube.servers(cluster)
+        if tag(pod["spec"], SERVER_CONTAINER) != old or pod["metadata"]["labels"].get(REVISION_LABEL) != revision
+    ]
+    if outdated:
+        raise suspend_rollback(kube, cluster, lock.workflow, down, outdated)
+    resume_updates(kube, cluster)
+    log("upgrade-rolled-back", cluster=cluster, version=old)
+    return f"every pod has version {old}. {rebuild_advice(cluster, down).rstrip('.')}"
+
+
+def _restore_servers(kube: Kube, cluster: str, credentials: Credentials, lock: ClusterLock, old: str) -> list[str]:
+    identities = {
+        name_of(pod): server_instance(pod).uid if tag(pod["spec"], SERVER_CONTAINER) != old else SPARED
+        for pod in kube.servers(cluster)
+    }
+    remaining = [name for name, uid in identities.items() if uid != SPARED]
+    if not remaining:
+        return []
+    restart(
+        kube,
+        cluster,
+        credentials,
+        # Allow downtime, because the user already had to accept it to upgrade a cluster of one or two servers.
+        RestartOptions(method=Method.POD, original_identities=identities, allow_outage=True),
+        workflow=lock.workflow,
+    )
+    return [f"{name} was downgraded to {old}" for name in remaining]
+
+
+def rollback_from_lock(kube: Kube, cluster: str, lock: ClusterLock) -> None:
+    """Roll back an interrupted upgrade if that is possible in place. The exit handler and `reap` call this.
+
+    Nothing is done unless `lock` is set on the InnoDBCluster. A run that never acquired the lock has changed nothing,
+    and another run may have set the current version.
+    """
+    resource = kube.find("innodbclusters", cluster)
+    if resource is None or read_annotation(resource) != lock:
+        return
+    try:
+        for change in roll_back(kube, cluster, lock):
+            log("change-undone", what=change)
+    except RollbackNotPossible as error:
+        log("rollback-refused", cluster=cluster, why=str(error))
+
+
+def try_rollback(kube: Kube, cluster: str, lock: ClusterLock) -> str:
+    """Roll back, and return a sentence that describes the result.
+
+    If the rollback fails, the exit handler or `reap` retries it.
+    """
+    try:
+        changes = roll_back(kube, cluster, lock)
+    except RollbackNotPossible as error:
+        return str(error)
+    except Temporary:
+        raise
+    except StepError as error:
+        log("rollback-failed", cluster=cluster, why=str(error))
+        return f"{ROLLBACK_FAILED}: {error}"
+    snapshot = read_cluster(kube, cluster, root_credentials(kube, kube.cluster(cluster)))
+    details = "; ".join(changes) or "nothing had been changed yet"
+    return (
+        f"The cluster was rolled back to {lock.previous_state['version']}: {details}. Group status: "
+        f"{snapshot.topology.summary()}."
+    )

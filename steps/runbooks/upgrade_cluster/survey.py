@@ -1,0 +1,105 @@
+"""Inspection of the servers and Kubernetes objects for anything that an upgrade may break."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from steps.clients.kube.client import Kube, Object
+from steps.clients.mysql.connection import SERVER_PORT, Credentials, query, session
+from steps.clients.mysql.option_file import same_value, settings_of
+from steps.cluster.topology import Topology
+from steps.cluster.version_path import Version, parse
+from steps.core.errors import StepError
+from steps.runbooks.upgrade_cluster.compatibility import Inventory
+
+VERSION_SQL = "SELECT @@global.version"
+PERSISTED_SQL = "SELECT variable_name FROM performance_schema.persisted_variables"
+PLUGINS_SQL = "SELECT plugin_name FROM information_schema.plugins WHERE plugin_status = 'ACTIVE'"
+ACCOUNTS_SQL = (
+    "SELECT plugin, CONCAT(user, '@', host) FROM mysql.user"
+    " WHERE user NOT IN ('mysql.sys', 'mysql.session', 'mysql.infoschema') ORDER BY user, host"
+)
+_SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema', 'mysql_innodb_cluster_metadata')"
+CODE_SQL = (
+    f"SELECT CONCAT('view ', table_schema, '.', table_name), view_definition FROM information_schema.views"
+    f" WHERE table_schema NOT IN {_SYSTEM}"
+    f" UNION ALL SELECT CONCAT(LOWER(routine_type), ' ', routine_schema, '.', routine_name), routine_definition"
+    f" FROM information_schema.routines WHERE routine_schema NOT IN {_SYSTEM}"
+    f" UNION ALL SELECT CONCAT('trigger ', trigger_schema, '.', trigger_name), action_statement"
+    f" FROM information_schema.triggers WHERE trigger_schema NOT IN {_SYSTEM}"
+    f" UNION ALL SELECT CONCAT('event ', event_schema, '.', event_name), event_definition"
+    f" FROM information_schema.events WHERE event_schema NOT IN {_SYSTEM}"
+    f" UNION ALL SELECT CONCAT('column ', table_schema, '.', table_name, '.', column_name),"
+    f" CONCAT(COALESCE(generation_expression, ''), ' ', COALESCE(column_default, '')) FROM information_schema.columns"
+    f" WHERE table_schema NOT IN {_SYSTEM} AND (generation_expression <> '' OR extra LIKE '%DEFAULT_GENERATED%')"
+    f" UNION ALL SELECT CONCAT('check ', constraint_schema, '.', constraint_name), check_clause"
+    f" FROM information_schema.check_constraints WHERE constraint_schema NOT IN {_SYSTEM}"
+)
+CLUSTER_CNF = "99-extra.cnf"
+"""Key of the ConfigMap entry that is generated from spec.mycnf."""
+
+
+def server_versions(topology: Topology, credentials: Credentials) -> dict[str, Version]:
+    """Return each member's ``@@version`` by pod name. It may differ from the image tag.
+
+    Raises:
+        StepError: A member does not respond, or reports an invalid version.
+    """
+    versions = {}
+    for member in topology.members:
+        with session(member.address, SERVER_PORT, credentials, what=f"server {member.pod}") as connection:
+            text = str(query(connection, VERSION_SQL)[0][0])
+        version = parse(text)
+        if version is None:
+            raise StepError(f"server {member.pod} reports version {text!r}, expected a version such as 9.7.4")
+        versions[member.pod] = version
+    return versions
+
+
+def inspect_servers(kube: Kube, cluster: Object, topology: Topology, credentials: Credentials) -> Inventory:
+    """Collect the features that a cluster uses from its servers and Kubernetes objects. Note any unreadable object."""
+    name = str(cluster["metadata"]["name"])
+    cnf = {"spec.mycnf": str(cluster["spec"].get("mycnf") or "")}
+    files, skipped = _initconf(kube, name)
+    cnf |= {f"ConfigMap {name}-initconf, {key}": text for key, text in files.items() if key.endswith(".cnf")}
+    persisted: dict[str, frozenset[str]] = {}
+    plugins: set[str] = set()
+    for member in topology.members:
+        with session(member.address, SERVER_PORT, credentials, what=f"server {member.pod}") as connection:
+            persisted[member.pod] = frozenset(str(row[0]).lower() for row in query(connection, PERSISTED_SQL))
+            plugins |= {str(row[0]).lower() for row in query(connection, PLUGINS_SQL)}
+    accounts: dict[str, list[str]] = {}
+    code: dict[str, str] = {}
+    if topology.primary is not None:
+        primary = topology.primary
+        with session(primary.address, SERVER_PORT, credentials, what=f"primary {primary.pod}") as connection:
+            for plugin, account in query(connection, ACCOUNTS_SQL):
+                accounts.setdefault(str(plugin), []).append(str(account))
+            code = {str(what): str(text or "") for what, text in query(connection, CODE_SQL)}
+    differences = drift(cnf["spec.mycnf"], files.get(CLUSTER_CNF)) if CLUSTER_CNF in files else ()
+    return Inventory(
+        cnf=cnf,
+        persisted=persisted,
+        accounts=accounts,
+        plugins=frozenset(plugins),
+        code=code,
+        drift=differences,
+        skipped=tuple(skipped),
+    )
+
+
+def drift(mycnf: str, config_map: str | None) -> tuple[str, ...]:
+    """Describe each setting that differs between the ConfigMap and spec.mycnf."""
+    spec, stored = settings_of(mycnf), settings_of(config_map or "")
+    return tuple(
+        f"{name}: ConfigMap {stored.get(name, '(not set)')}, spec.mycnf {spec.get(name, '(not set)')}"
+        for name in sorted(spec.keys() | stored.keys())
+        if not same_value(spec.get(name, ""), stored.get(name, ""))
+    )
+
+
+def _initconf(kube: Kube, name: str) -> tuple[Mapping[str, str], list[str]]:
+    try:
+        return kube.get("configmaps", f"{name}-initconf").get("data") or {}, []
+    except StepError as error:
+        return {}, [f"ConfigMap {name}-initconf: {error}"]

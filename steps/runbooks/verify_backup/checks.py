@@ -1,0 +1,90 @@
+"""The `verify-checks` step, which runs all checks on the restored data."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.comparison.accounts import compare_accounts
+from steps.backups.comparison.definitions import compare_definitions
+from steps.backups.dumps.ddl_reader import create_table
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import S3Source, Source, read_all
+from steps.backups.dumps.stored_columns import zoned_columns
+from steps.backups.loading.load import release_of
+from steps.backups.loading.primary import wait_for_primary
+from steps.backups.loading.rows import Target
+from steps.backups.scratch.records import CHECKS, ORDER, DataResult, VerificationRequest, dump_record, load_record, now
+from steps.clients.kube import client
+from steps.clients.mysql.connection import query
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.credentials import root_credentials
+from steps.core.declare import artifact, input_file, option, outputs_folder, step
+from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME
+from steps.runbooks.verify_backup.content import compare_names, compare_tables
+from steps.runbooks.verify_backup.physical import check_clone
+from steps.runbooks.verify_backup.prepare import moment_of
+from steps.runbooks.verify_backup.queries import run_queries
+
+
+@dataclass(frozen=True)
+class VerifyChecksOutputs:
+    checks: Path = artifact("Check results for each table, object type and query.", CHECKS)
+
+
+@step("verify-checks")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the scratch cluster.")
+@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+def verify_checks(namespace: str, order: Path) -> VerifyChecksOutputs:
+    """Compare the restored data with the backup, check every table, and run the user-defined queries."""
+    request = load_record(VerificationRequest, order)
+    kube = client.connect(namespace)
+    credentials = root_credentials(kube, kube.cluster(request.scratch))
+    bucket = Bucket.from_environment(connections=request.parallel + 8)
+    try:
+        target = Target(wait_for_primary(kube, request.scratch, credentials), credentials)
+        with read_lease(bucket, request.backup, request.run, lingers=True):
+            result = check_data(request, S3Source(bucket, backup_prefix(request.backup)), target)
+    finally:
+        bucket.close()
+    path = outputs_folder() / CHECKS
+    path.write_bytes(dump_record(result))
+    return VerifyChecksOutputs(path)
+
+
+def check_data(order: VerificationRequest, source: Source, target: Target) -> DataResult:
+    """Run all checks on the restored data. Raise Temporary if S3 or the server is unavailable."""
+    if order.is_physical:
+        return check_clone(order, target)
+    started = now()
+    plan = read_plan(source)
+    manifest = Manifest.parse(read_all(source, MANIFEST))
+    with target.session() as connection:
+        kinds = compare_names(connection, plan, source)
+        version = str(query(connection, "SELECT VERSION()")[0][0])
+        notes = []
+        if release_of(version) == release_of(plan.instance.server_version):
+            differences = compare_definitions(connection, plan)
+            differences["accounts"] = compare_accounts(connection, plan, [target.credentials.user])
+            kinds = [replace(kind, bad=(*kind.bad, *differences.get(kind.kind, []))) for kind in kinds]
+        else:
+            # Different MySQL releases can format the same definition differently.
+            notes.append(
+                "Definitions, accounts and grants were compared by name only, because the backup is from MySQL "
+                f"{plan.instance.server_version} and the scratch cluster runs {version}."
+            )
+    notes += [
+        (f"Column {column.name} of {table.name} was not compared, because the backup does not record its time zone.")
+        for table in plan.tables
+        if not (table.meta.time_zone or table.meta.mixed_columns)
+        for column in zoned_columns(create_table(table.ddl) or "")
+    ]
+    tables = compare_tables(target, plan, manifest, order.parallel)
+    bad = [table.name for table in tables if table.bad]
+    log("tables-compared", tables=len(tables), chunks=sum(table.same for table in tables), bad=bad)
+    answers = run_queries(target, order.questions, moment_of(order), order.query_seconds)
+    return DataResult(started, now(), tuple(tables), tuple(kinds), tuple(answers), tuple(notes))

@@ -1,0 +1,124 @@
+"""The `verify-objects` step, which checks the size and SHA-256 of every file listed in tiphys.json."""
+
+from __future__ import annotations
+
+import hashlib
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.manifest import MANIFEST, File, Manifest
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.scratch.records import (
+    OBJECTS,
+    ORDER,
+    Damage,
+    ObjectsResult,
+    VerificationRequest,
+    dump_record,
+    load_record,
+)
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.clients.s3.download import ObjectStream
+from steps.core.declare import artifact, input_file, outputs_folder, parameter, step
+from steps.core.log import Progress, log
+
+READ_BYTES = 1024 * 1024
+"""Size of each read, in bytes. Every object that is being read uses one buffer of this size."""
+
+
+@dataclass(frozen=True)
+class VerifyObjectsOutputs:
+    sound: bool = parameter("Whether all files of the backup are present and intact.")
+    objects: Path = artifact("The list of missing or damaged files.", OBJECTS)
+
+
+@step("verify-objects")
+@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+def verify_objects(order: Path) -> VerifyObjectsOutputs:
+    """Read every file of the backup and compare it with tiphys.json. No MySQL server is needed."""
+    request = load_record(VerificationRequest, order)
+    path = outputs_folder() / OBJECTS
+    if request.problem:
+        result = ObjectsResult(0, 0, 0.0, (Damage(MANIFEST, request.problem),))
+    else:
+        bucket = Bucket.from_environment(connections=request.parallel + 4)
+        try:
+            with read_lease(bucket, request.backup, request.run, lingers=True):
+                manifest = Manifest.parse(bucket.get(backup_prefix(request.backup) + MANIFEST), physical=True)
+                result = check_objects(bucket, backup_prefix(request.backup), manifest, request.parallel)
+        finally:
+            bucket.close()
+    path.write_bytes(dump_record(result))
+    for damage in result.damaged:
+        log("file-damaged", file=damage.what, why=damage.why)
+    log("objects-checked", files=result.files, bytes=result.bytes, damaged=len(result.damaged), seconds=result.seconds)
+    return VerifyObjectsOutputs(not result.damaged, path)
+
+
+def check_objects(bucket: Bucket, folder: str, manifest: Manifest, parallel: int) -> ObjectsResult:
+    """Compare a backup's S3 objects with its manifest.
+
+    Args:
+        folder: The backup's key prefix, with a trailing slash.
+
+    Raises:
+        Temporary: S3 is unavailable.
+    """
+    started = time.monotonic()
+    sizes = {key.removeprefix(folder): size for key, size in bucket.keys(folder).items()}
+    bar, lock = Progress("objects", manifest.size, "bytes"), threading.Lock()
+
+    def advance(size: int) -> None:
+        with lock:
+            bar.advance(size)
+
+    def check_file(name: str) -> Damage | None:
+        return check_object(bucket, folder, name, manifest.files[name], sizes.get(name), advance)
+
+    # Start with the largest files, so that all threads finish at about the same time.
+    names = sorted(manifest.files, key=lambda name: manifest.files[name].size, reverse=True)
+    with ThreadPoolExecutor(parallel) as pool:
+        damaged = [damage for damage in pool.map(check_file, names) if damage]
+    bar.finish()
+    unlisted = sorted(set(sizes) - set(manifest.files) - {MANIFEST})
+    seconds = round(time.monotonic() - started, 3)
+    return ObjectsResult(len(names), bar.done, seconds, tuple(sorted(damaged, key=lambda d: d.what)), tuple(unlisted))
+
+
+def check_object(
+    bucket: Bucket, folder: str, name: str, expected: File, size: int | None, advance: Callable[[int], None]
+) -> Damage | None:
+    """Read a whole object and describe how it is damaged. Return None if it is intact.
+
+    Args:
+        size: The size in the S3 listing, or None if the object is not listed.
+        advance: Called with the number of bytes after each read.
+    """
+    if size is None:
+        return Damage(name, f"is missing from the bucket; {MANIFEST} lists it with {expected.size} bytes")
+    if size != expected.size:
+        return Damage(name, f"has {size} bytes, but {MANIFEST} lists {expected.size}")
+    sha256, read = hashlib.sha256(), 0
+    stream = ObjectStream(bucket, folder + name)
+    try:
+        while part := stream.read(READ_BYTES):
+            sha256.update(part)
+            read += len(part)
+            advance(len(part))
+    except ObjectNotFound:
+        return Damage(name, "was removed while it was read")
+    finally:
+        stream.close()
+    if read != expected.size:
+        return Damage(name, f"returned {read} bytes, but {MANIFEST} lists {expected.size}")
+    if sha256.hexdigest() != expected.sha256:
+        return Damage(
+            name,
+            f"is damaged: its SHA-256 is {sha256.hexdigest()[:12]}… instead of {expected.sha256[:12]}…",
+        )
+    return None

@@ -1,0 +1,102 @@
+"""Restores a physical backup into a scratch cluster, and checks its tables."""
+
+from __future__ import annotations
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from steps.backups.dumps.metadata import TablePlan
+from steps.backups.loading.rows import Target
+from steps.backups.physical.seeding.baseline import read_baseline
+from steps.backups.scratch.records import DataResult, TableResult, VerificationRequest, now
+from steps.clients.mysql.connection import query, quoted
+from steps.core.errors import Temporary
+from steps.core.log import log, progress
+from steps.core.polling import poll
+from steps.runbooks.verify_backup.content import READ_TIMEOUT_SECONDS
+from steps.runbooks.verify_backup.prepare import moment_of
+from steps.runbooks.verify_backup.queries import run_queries
+
+NOTE = (
+    "A physical backup records no row counts or checksums of rows, so its tables were checked only for corruption. "
+    "Set compare=source to compare them with the live cluster."
+)
+CRASHED = "the server went down twice while it checked this table, which indicates a corrupt page"
+
+
+def check_clone(order: VerificationRequest, target: Target) -> DataResult:
+    """Run CHECK TABLE on every table, count its rows, and run the user-defined queries."""
+    started = now()
+    with target.session() as connection:
+        plans = read_baseline(connection).tables
+    results: dict[str, TableResult] = {}
+    crashed = False
+    with ThreadPoolExecutor(order.parallel) as pool, progress("tables", len(plans), "tables") as bar:
+        while not crashed and (rest := [table for table in plans if _name(table) not in results]):
+            batches = [rest[start : start + 20] for start in range(0, len(rest), 20)]
+            interrupted = []
+            for table in pool.map(lambda batch: _check_batch(target, batch, results), batches):
+                interrupted += [table] if table else []
+                bar.advance(len(results) - bar.done)
+            if not interrupted and len(results) < len(plans):
+                raise Temporary(f"The scratch server at {target.host} became unavailable during the checks.")
+            # A crash interrupts all running checks, so repeat them one at a time to find the table that caused it.
+            for table in interrupted:
+                results[_name(table)] = _check_again(target, table, order.timeout_seconds)
+                if crashed := CRASHED in results[_name(table)].bad:
+                    break
+    tables = tuple(results[_name(table)] for table in plans if _name(table) in results)
+    log("tables-compared", tables=len(tables), chunks=0, bad=[table.name for table in tables if table.bad])
+    if crashed:
+        note = f"The crash ended the checks after {len(tables)} of {len(plans)} tables, and no queries were run."
+        return DataResult(started, now(), tables, notes=(NOTE, note))
+    answers = run_queries(target, order.questions, moment_of(order), order.query_seconds)
+    return DataResult(started, now(), tables, (), tuple(answers), () if order.compare == "source" else (NOTE,))
+
+
+def _name(table: TablePlan) -> str:
+    return f"{quoted(table.meta.schema)}.{quoted(table.meta.table)}"
+
+
+def _check_batch(target: Target, tables: list[TablePlan], results: dict[str, TableResult]) -> TablePlan | None:
+    """Check tables and add them to `results`. If the connection is lost, return the table that was being checked."""
+    table = None
+    try:
+        with target.session(READ_TIMEOUT_SECONDS) as connection:
+            for table in tables:
+                results[_name(table)] = _check_table(connection, table)
+    except Temporary:
+        return table
+    return None
+
+
+def _check_again(target: Target, table: TablePlan, seconds: float) -> TableResult:
+    """Wait for the server and check a table. If the server goes down during the check, report the table as corrupt."""
+    log("table-check-interrupted", table=table.name)
+    if not any(_is_up(target) for _ in poll(seconds, interval=1)):
+        raise Temporary(f"The scratch server went down while it checked {table.name}, and did not start again.")
+    try:
+        with target.session(READ_TIMEOUT_SECONDS) as connection:
+            return _check_table(connection, table)
+    except Temporary:
+        if _is_up(target):
+            raise
+        return TableResult(table.name, 0, None, 0, 0, 0, "crashed", (CRASHED,))
+
+
+def _is_up(target: Target) -> bool:
+    try:
+        with target.session(30):
+            return True
+    except Temporary:
+        return False
+
+
+def _check_table(connection: Any, table: TablePlan) -> TableResult:
+    started, name = time.monotonic(), _name(table)
+    messages = [(str(row[2]), str(row[3])) for row in query(connection, f"CHECK TABLE {name}")]
+    wrong = [text for kind, text in messages if kind != "note" and (kind, text) != ("status", "OK")]
+    rows = 0 if wrong else int(query(connection, f"SELECT COUNT(*) FROM {name}")[0][0])
+    bad = (f"CHECK TABLE reports: {'; '.join(wrong[:3])}",) if wrong else ()
+    return TableResult(table.name, rows, None, 0, 0, 0, messages[-1][1], bad, round(time.monotonic() - started, 3))

@@ -1,0 +1,295 @@
+"""The `verify-prepare` step, which selects the backup to verify and reads the user-defined queries.
+
+It writes a `VerificationRequest` for the later steps.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass, replace
+from datetime import datetime
+from importlib.metadata import version
+from pathlib import Path
+
+import click
+
+from steps.backups.binlogs.archive.documents import FOLDER
+from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.listing import find_backup, parse_time
+from steps.backups.catalog.manifest import FORMAT, MANIFEST, Manifest, is_physical_manifest
+from steps.backups.dumps.layout import InvalidDump, loads
+from steps.backups.encryption import Cipher, DecryptionError, Keyring
+from steps.backups.scratch.cluster import scratch_name
+from steps.backups.scratch.records import ORDER, UserQuery, VerificationRequest, dump_record, now, seconds_between
+from steps.backups.scratch.spec import stored_spec
+from steps.clients.kube import client
+from steps.clients.kube.client import Kube
+from steps.clients.s3.bucket import Bucket, ObjectNotFound
+from steps.cluster.policy.declared import with_declared
+from steps.cluster.spec.innodbcluster import BINLOGS_LABEL
+from steps.core.declare import artifact, option, outputs_folder, parameter, step, target_options
+from steps.core.errors import BadParameters
+from steps.core.log import log
+from steps.core.parameters import OBJECT_NAME
+from steps.runbooks.verify_backup import queries as verify_queries
+from steps.runbooks.verify_backup.expectations import DURATION, parse_duration
+
+RPO_HELP = (
+    "Seconds of writes that a recovery would lose: the age of the oldest transaction that the binlog archive lacks "
+    "(0 if none). Without a verified archive, it is the age of the data in the backup."
+)
+
+
+@dataclass(frozen=True)
+class VerifyPrepareOutputs:
+    backup: str = parameter("Name of the backup that is verified.", is_global=True)
+    rpo_seconds: float | None = parameter(RPO_HELP, is_global=True)
+    full: bool = parameter("Whether the backup will be restored into a scratch cluster.")
+    order: Path = artifact("The verification request, which the other steps read.", ORDER)
+
+
+@step("verify-prepare")
+@target_options
+@option(
+    "--backup",
+    type=OBJECT_NAME,
+    default="latest",
+    help="Name of the backup, or latest for the cluster's newest backup.",
+)
+@option(
+    "--mode",
+    type=click.Choice(["full", "objects"]),
+    default="full",
+    help="Restore the backup into a scratch cluster and check everything (full), or only check its files (objects).",
+)
+@option("--servers", type=click.IntRange(1, 9), default=1, help="Number of servers in the scratch cluster.")
+@option(
+    "--queries",
+    type=OBJECT_NAME,
+    default=None,
+    help="ConfigMap with your own queries and their expected results. If empty, CLUSTER-verify-queries is used if it "
+    "exists.",
+)
+@option("--query-seconds", type=click.IntRange(1, 3600), default=60, help="Timeout for each query, in seconds.")
+@option(
+    "--max-rto",
+    type=DURATION,
+    default=None,
+    help="Longest acceptable time until the data is usable in a new cluster, such as 15m. A longer time "
+    "gives the verdict FAIL. If empty, the time is only measured.",
+)
+@option(
+    "--max-age",
+    type=DURATION,
+    default=None,
+    help="Maximum age of the data in the backup, such as 26h. Older data gives the verdict FAIL. If empty, the age is "
+    "only measured.",
+)
+@option(
+    "--parallel", type=click.IntRange(1, 32), default=4, help="Number of connections that load the data and check it."
+)
+@option(
+    "--timeout-seconds",
+    type=click.IntRange(30, 7200),
+    default=900,
+    help="Timeout for the scratch cluster to start, in seconds.",
+)
+@option(
+    "--compare",
+    type=click.Choice(["backup", "source"]),
+    default="backup",
+    help="Compare the restored data with the backup (backup), or also replay the binlog archive and compare every "
+    "table, definition and account with the live cluster (source).",
+)
+@option(
+    "--compare-server",
+    type=OBJECT_NAME,
+    default=None,
+    help="Server that compare=source reads: a pod's name, primary or secondary. If empty, the secondary with the "
+    "least lag is read, or the only server.",
+)
+@option(
+    "--rate-limit",
+    type=click.FloatRange(min=0),
+    default=0,
+    help="Read at most this many MB of rows per second on the live cluster, for compare=source. 0 means no limit.",
+)
+def verify_prepare(
+    namespace: str,
+    cluster: str,
+    backup: str,
+    mode: str,
+    servers: int,
+    queries: str | None,
+    query_seconds: int,
+    max_rto: str | None,
+    max_age: str | None,
+    parallel: int,
+    timeout_seconds: int,
+    compare: str = "backup",
+    compare_server: str | None = None,
+    rate_limit: float = 0,
+) -> VerifyPrepareOutputs:
+    """Find the backup, read the user-defined queries and validate all parameters before anything is created."""
+    check_comparison(cluster, mode, compare, compare_server, rate_limit)
+    kube = client.connect(namespace)
+    # Reject an invalid duration now, rather than after the restore.
+    budgets = [None if text is None else parse_duration(text) for text in (max_rto, max_age)]
+    queries_from, user_queries = ("", []) if mode == "objects" else read_queries(kube, cluster, queries)
+    run = os.environ.get("TIPHYS_WORKFLOW") or f"by-hand-{os.getpid()}"
+    bucket = Bucket.from_environment(connections=4)
+    try:
+        source = find_backup(bucket, backup, cluster, namespace, physical=True)
+        name = source.prefix.rstrip("/").rpartition("/")[2]
+        order = VerificationRequest(
+            run=run,
+            namespace=namespace,
+            cluster=cluster,
+            backup=name,
+            place=source.place,
+            mode=mode,
+            started_at=now(),
+            program=version("tiphys"),
+            scratch=scratch_name(cluster, run),
+            servers=servers,
+            parallel=parallel,
+            timeout_seconds=timeout_seconds,
+            query_seconds=query_seconds,
+            max_rto=budgets[0],
+            max_age=budgets[1],
+            queries_from=queries_from,
+            questions=tuple(user_queries),
+            binlogs=mode == "full" and has_archive(kube, bucket, cluster),
+            compare=compare,
+            compare_server=compare_server or "",
+            rate_limit=rate_limit,
+        )
+        # Keep the backup's read lease after this step ends, so that the backup cannot be pruned between steps.
+        with read_lease(bucket, name, run, lingers=True):
+            order = with_manifest(
+                order, read_manifest(bucket, source.prefix + MANIFEST, name, locked=mode == "objects")
+            )
+    finally:
+        bucket.close()
+    log(
+        "verification-started",
+        backup=order.backup,
+        moment=order.moment,
+        age_seconds=order.age_seconds,
+        rows=order.rows,
+        bytes=order.bytes,
+        queries=len(order.questions),
+        problem=order.problem,
+    )
+    path = outputs_folder() / ORDER
+    path.write_bytes(dump_record(order))
+    age = order.age_seconds if order.moment else None
+    return VerifyPrepareOutputs(order.backup, age, mode == "full" and not order.problem, path)
+
+
+def check_comparison(cluster: str, mode: str, compare: str, server: str | None, rate_limit: float) -> None:
+    """Raise BadParameters if the `compare=source` parameters conflict, or `server` is not a valid server name."""
+    if compare == "source" and mode != "full":
+        raise BadParameters(f"compare=source needs a restore, and mode={mode} only reads the files. Set mode=full.")
+    if compare != "source" and (server or rate_limit):
+        raise BadParameters(
+            "compare-server and rate-limit apply only to compare=source. Set compare=source, or omit them."
+        )
+    if server and not re.fullmatch(rf"primary|secondary|{re.escape(cluster)}-\d+", server):
+        raise BadParameters(
+            f"compare-server={server} is not a server of {cluster}. Specify primary, secondary, or a pod such as "
+            f"{cluster}-1."
+        )
+
+
+def has_archive(kube: Kube, bucket: Bucket, cluster: str) -> bool:
+    """Return whether binlog archiving is enabled for a cluster. For a deleted cluster, check for an archive in S3."""
+    if (found := kube.find("innodbclusters", cluster)) is None:
+        return bool(bucket.folders(f"{FOLDER}/{kube.namespace}/{cluster}/"))
+    return (with_declared(kube, found)["metadata"].get("labels") or {}).get(BINLOGS_LABEL) == "on"
+
+
+def read_manifest(bucket: Bucket, key: str, backup: str, *, locked: bool = False) -> Manifest | str:
+    """Return a backup's manifest, or an error message if the manifest is damaged.
+
+    Any other problem raises an exception, because it does not mean that the backup is damaged.
+
+    Args:
+        key: The manifest's S3 key.
+        backup: The backup's name, for messages.
+        locked: Do not decrypt the manifest, because only the files will be checked.
+
+    Raises:
+        BadParameters: The manifest does not exist, or has a newer format.
+        StepError: The backup is encrypted with a key that is not available.
+    """
+    try:
+        content = bucket.get(key)
+    except ObjectNotFound:
+        raise BadParameters(
+            f"{backup} has no {MANIFEST}, so it is unfinished or was made by another tool. To get a verifiable "
+            "MySQLBackup, run the backup template with method=operator."
+        ) from None
+    try:
+        document = loads(MANIFEST, content)
+        format_version = document.get("format")
+        if isinstance(format_version, int) and format_version > FORMAT and not is_physical_manifest(document):
+            raise BadParameters(
+                f"{MANIFEST} of {backup} has format {format_version}, but this version of Tiphys reads only up to "
+                f"{FORMAT}. Verify it with the version that created it, or a newer one."
+            )
+        if document.get("encryption") and not locked:
+            # Decrypting the manifest also verifies that it has not been modified.
+            content = Cipher.of(document, Keyring.read(os.environ)).open_manifest(content)
+        return Manifest.parse(content, physical=True)
+    except (InvalidDump, DecryptionError) as error:
+        return str(error)
+
+
+def with_manifest(order: VerificationRequest, manifest: Manifest | str) -> VerificationRequest:
+    """Add the manifest's summary to a verification request.
+
+    If `manifest` is an error message instead, store it in the request's `problem` field.
+    """
+    if isinstance(manifest, str):
+        return replace(order, problem=manifest)
+    snapshot_time = parse_time(manifest.begin)
+    rows: int | None = None if manifest.physical else manifest.rows
+    tables = sum(len(schema_tables) for schema_tables in manifest.tables.values())
+    return replace(
+        order,
+        moment=snapshot_time.isoformat(),
+        age_seconds=max(0.0, seconds_between(snapshot_time.isoformat(), order.started_at)),
+        rows=rows,
+        tables=tables,
+        bytes=manifest.size,
+        files=len(manifest.files),
+        server_version=manifest.server_version,
+        method=manifest.method,
+        encrypted=bool(manifest.encryption),
+        keyless=tuple(manifest.keyless),
+        cluster_spec=stored_spec(manifest),
+    )
+
+
+def read_queries(kube: Kube, cluster: str, name: str | None) -> tuple[str, list[UserQuery]]:
+    """Return the name of the ConfigMap with the user's queries ("" if there is none), and the queries.
+
+    Raises:
+        BadParameters: The named ConfigMap does not exist, or a query in it is invalid.
+    """
+    config_map_name = name or cluster + verify_queries.SUFFIX
+    found = kube.find("configmaps", config_map_name)
+    if found is None:
+        if name:
+            raise BadParameters(
+                f"There is no ConfigMap {name} in namespace {kube.namespace}. Create it, or omit `queries`."
+            )
+        return "", []
+    return config_map_name, verify_queries.parse_queries(found.get("data") or {}, f"ConfigMap {config_map_name}")
+
+
+def moment_of(order: VerificationRequest) -> datetime:
+    """Return the time of the backup's snapshot."""
+    return parse_time(order.moment)

@@ -1,0 +1,192 @@
+"""The `verify-replay` step, which replays the binlog archive into the scratch cluster and measures the RPO."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from contextlib import closing, suppress
+from dataclasses import dataclass, replace
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+
+from steps.backups.binlogs.archive.documents import iso
+from steps.backups.binlogs.archive.layout import Extent, archives_of
+from steps.backups.binlogs.archive.spans import belongs_to, gtids_of, span_of
+from steps.backups.binlogs.lineage import why_not_following
+from steps.backups.binlogs.members import read_logs
+from steps.backups.catalog.leases import read_lease
+from steps.backups.catalog.listing import Backup, finished_backups
+from steps.backups.catalog.manifest import MANIFEST, Manifest
+from steps.backups.dumps.layout import backup_prefix
+from steps.backups.loading.primary import wait_for_primary
+from steps.backups.loading.rows import Target
+from steps.backups.physical.seeding.baseline import as_cloned, read_baseline
+from steps.backups.scratch.records import ORDER, REPLAY, ReplayResult, VerificationRequest, dump_record, load_record
+from steps.backups.scratch.recovery import ScratchRecovery
+from steps.clients.kube import client
+from steps.clients.kube.client import Kube
+from steps.clients.mysql.binlog.stream import follow
+from steps.clients.mysql.connection import Credentials
+from steps.clients.mysql.gtid import GtidSet
+from steps.clients.s3.bucket import Bucket
+from steps.cluster.credentials import root_credentials
+from steps.cluster.topology import server_addresses
+from steps.core.declare import artifact, input_file, option, outputs_folder, step
+from steps.core.errors import StepError, Temporary
+from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME
+from steps.runbooks.verify_backup.compare import CompareOptions, LiveCluster, SourceComparison, wait_for_archive
+
+
+@dataclass(frozen=True)
+class VerifyReplayOutputs:
+    replay: Path = artifact("Results of the replay, the RPO measurement and the comparison with the source.", REPLAY)
+
+
+@step("verify-replay")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the scratch cluster.")
+@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+def verify_replay(namespace: str, order: Path) -> VerifyReplayOutputs:
+    """Replay the binlog archive on the restored backup. A failed replay is reported without failing this step."""
+    request = load_record(VerificationRequest, order)
+    kube = client.connect(namespace)
+    credentials = root_credentials(kube, kube.cluster(request.scratch))
+    scratch = Target(wait_for_primary(kube, request.scratch, credentials), credentials)
+    options = CompareOptions(server=request.compare_server, parallel=request.parallel, rate_limit=request.rate_limit)
+    with closing(Bucket.from_environment()) as bucket, read_lease(bucket, request.backup, request.run, lingers=True):
+        backup = next((candidate for candidate in finished_backups(bucket) if candidate.name == request.backup), None)
+        if backup is None:
+            raise StepError(f"Backup {request.backup} was deleted during its verification. Verify a different backup.")
+        live = partial(_live_cluster, kube, backup.cluster)
+        found = check_archive(bucket, backup, scratch, live, options if request.compare == "source" else None)
+    log("archive-verified", transactions=found.transactions, rpo_seconds=found.rpo_seconds, problem=found.problem)
+    if result := found.comparison:
+        log("source-compared", tables=result.tables, differences=len(result.differences), reason=result.reason)
+    path = outputs_folder() / REPLAY
+    path.write_bytes(dump_record(found))
+    return VerifyReplayOutputs(path)
+
+
+def _live_cluster(kube: Kube, name: str) -> tuple[Mapping[str, str], Credentials]:
+    return server_addresses(kube.servers(name)), root_credentials(kube, kube.cluster(name))
+
+
+def check_archive(
+    bucket: Bucket, backup: Backup, scratch: Target, live: LiveCluster, compare: CompareOptions | None = None
+) -> ReplayResult:
+    """Replay the binlog archive on a server to which `backup` was restored.
+
+    If `compare` is given, the replay stops at a snapshot of the live cluster, and the server is compared with that
+    snapshot.
+
+    Raises:
+        Temporary: S3 or the scratch cluster is unavailable. Calling this again resumes the replay.
+    """
+    comparison = None
+    if backup.physical:
+        with scratch.session() as connection:
+            backup = as_cloned(backup, read_baseline(connection))
+    try:
+        if (extent := _find_history(bucket, backup, wait=compare is not None)) is None:
+            note = (
+                "No binlog archive can be replayed on this backup. That requires a backup without `include`, taken "
+                "while archiving is enabled."
+            )
+            return ReplayResult(notes=(note,))
+        if fork := extent.archive.history.ended_by:
+            return _forked(f"its history forked {fork}")
+        span = span_of(backup, extent)
+        if span is None:
+            return _behind_backup(extent, backup)
+        if span.gap:
+            return ReplayResult(
+                problem=f"The binlog archive has a gap after this backup: {span.gap} were purged before they "
+                "were archived. Recovery to a later time needs a newer backup."
+            )
+        # Measure the RPO before the replay, so that transactions committed during the replay are not reported as lost.
+        rpo = _measure_rpo(extent, live)
+        if rpo.problem:
+            return rpo
+        recovery = ScratchRecovery(extent.archive, backup, scratch)
+        if compare:
+            manifest = Manifest.parse(bucket.get(backup_prefix(backup.name) + MANIFEST), physical=True)
+            accounts = manifest.settings.operator_accounts
+            comparison = SourceComparison(extent.archive, backup, scratch, live, compare, accounts)
+            comparison.run(recovery.advance)
+        if recovery.result.transactions is None:
+            recovery.advance()
+    except Temporary:
+        raise
+    except StepError as error:
+        found = ReplayResult(problem=f"The binlog archive cannot be replayed: {error}")
+    else:
+        found = replace(recovery.result, missing=rpo.missing, rpo_seconds=rpo.rpo_seconds, notes=rpo.notes)
+        if extent.status and extent.status.problem:
+            found = replace(found, notes=(*found.notes, f"The archiver reports: {extent.status.problem.rstrip('.')}."))
+    return replace(found, comparison=comparison.result if comparison else None)
+
+
+def _find_history(bucket: Bucket, backup: Backup, *, wait: bool) -> Extent | None:
+    """Return the range of transactions in the binlog archive that continues from a backup.
+
+    Return None if there is no such archive. If `wait` is true, first wait for the archive to catch up with the backup.
+    """
+    for archive in archives_of(bucket, backup.namespace, backup.cluster):
+        extent = archive.extent() if belongs_to(backup, archive.history) else None
+        if extent and gtids_of(backup).contains(extent.first.before):
+            if wait and span_of(backup, extent) is None:
+                wait_for_archive(archive, gtids_of(backup))
+                return archive.extent()
+            return extent
+    return None
+
+
+def _forked(reason: str) -> ReplayResult:
+    return ReplayResult(
+        problem=f"The binlog archive of this backup no longer follows the cluster: {reason}. Verify a newer backup."
+    )
+
+
+def _behind_backup(extent: Extent, backup: Backup) -> ReplayResult:
+    """Return the replay result for a binlog archive that ends before the backup's snapshot.
+
+    A backup that is younger than the archiver's maximum lag gets only a note. For an older backup, the result reports a
+    problem.
+    """
+    ends = f"The binlog archive ends at {iso(extent.complete_until)}, before this backup"
+    if extent.status and time.time() - backup.begin.timestamp() < extent.status.max_lag_seconds:
+        return ReplayResult(notes=(f"{ends}, so there was nothing to replay yet.",))
+    return ReplayResult(problem=f"{ends}. Run check-cluster to see why archive-binlogs has stopped.")
+
+
+def _measure_rpo(extent: Extent, live: LiveCluster) -> ReplayResult:
+    """Measure the RPO by comparing the binlog archive with the live cluster.
+
+    `extent` is the range of transactions in the archive. The caller must read it just before this call.
+    """
+    try:
+        addresses, credentials = live()
+        logs = [server for server in read_logs(addresses, credentials) if server.group == extent.archive.history.group]
+        if not any(server.online for server in logs):
+            raise Temporary("no member of the source cluster is ONLINE")
+        if reason := why_not_following(extent, logs, credentials):
+            return _forked(reason)
+    except StepError as error:
+        return ReplayResult(notes=(f"The archive was not compared with the live cluster: {str(error).rstrip('.')}.",))
+    member = max(logs, key=lambda server: (server.primary, server.online, len(server.executed)))
+    missing = member.executed - extent.last.known
+    if not missing:
+        return ReplayResult(rpo_seconds=0.0)
+    oldest = _first_commit(member.address, credentials, extent.last.known) or extent.complete_until
+    return ReplayResult(rpo_seconds=round(max((member.time - oldest).total_seconds(), 0.001), 3), missing=str(missing))
+
+
+def _first_commit(address: str, credentials: Credentials, known: GtidSet) -> datetime | None:
+    """Return the commit time of a member's first transaction that is not in the GTID set `known`.
+
+    Return None if the member cannot stream that transaction from its binary log.
+    """
+    with suppress(StepError), follow(address, credentials, known) as stream:
+        return next(stream.reader.transactions()).committed
+    return None

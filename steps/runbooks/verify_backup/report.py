@@ -1,0 +1,185 @@
+"""The `verify-report` and `verify-late-report` steps, which decide the verdict and write the report."""
+
+from __future__ import annotations
+
+import json
+import os
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, TypeVar
+
+from steps.backups.catalog import leases
+from steps.backups.catalog.listing import VERIFICATIONS
+from steps.backups.scratch.records import (
+    CHECKS,
+    OBJECTS,
+    ORDER,
+    REPLAY,
+    RESTORATION,
+    SCRATCH,
+    DataResult,
+    ObjectsResult,
+    ReplayResult,
+    RestoreResult,
+    ScratchTimes,
+    VerificationRequest,
+    now,
+    parse_record,
+)
+from steps.clients.kube import client
+from steps.clients.s3.bucket import Bucket
+from steps.core.declare import artifact, option, outputs_folder, parameter, step
+from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME, OBJECT_NAME
+from steps.core.report.verdict import ERRORS, Outcome
+from steps.runbooks.verify_backup import page as verify_page
+from steps.runbooks.verify_backup.prepare import RPO_HELP
+from steps.runbooks.verify_backup.verdict import Result, judge
+
+HTML, JSON, XML = "report.html", "report.json", "report.xml"
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class VerifyReportOutputs:
+    verdict: str = parameter("PASS, FAIL, INVALID or ABORTED.", is_global=True)
+    rto_seconds: float | None = parameter(
+        "Seconds from the request for a new cluster until the data was usable. Empty if it never became usable.",
+        is_global=True,
+    )
+    rpo_seconds: float | None = parameter(RPO_HELP, is_global=True)
+    report: str = parameter("Path of the HTML report in the bucket.", is_global=True)
+    html: Path | None = artifact("The report as HTML.", HTML)
+    json: Path | None = artifact("The report as JSON.", JSON)
+    xml: Path | None = artifact("The report as JUnit XML.", XML)
+    comparison: str = parameter(
+        "Result of compare=source: equal, different, partial, not-run or not-requested.", is_global=True, default=""
+    )
+    comparison_detail: str = parameter(
+        "The findings of compare=source, or the reason why it did not run.", is_global=True, default=""
+    )
+
+
+@step("verify-report")
+def verify_report() -> VerifyReportOutputs:
+    """Decide the verdict from the results of the earlier steps, write the report, and store the verdict in S3."""
+    bucket = Bucket.from_environment(connections=2)
+    try:
+        run_folder = os.environ.get("TIPHYS_ARTIFACT_FOLDER", "")
+        result = read_result(bucket, run_folder, stopped=False)
+        assert result is not None, "verify-prepare always writes the request"
+        reported = publish(bucket, run_folder, result, outputs_folder())
+    finally:
+        bucket.close()
+    if error := ERRORS.get(result.outcome):
+        raise error(f"{result.outcome}: {' '.join(result.problems)}", outputs=reported)
+    return reported
+
+
+@step("verify-late-report")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the workflow.")
+@option("--workflow", required=True, type=OBJECT_NAME, help="Name of the workflow that ended early.")
+def verify_late_report(namespace: str, workflow: str) -> VerifyReportOutputs:
+    """Write a partial report for a verification that ended early. If a report exists, return its outputs."""
+    kube = client.connect(namespace)
+    runs = kube.all("workflows", fields=f"metadata.name={workflow}")
+    stopped = any((run.get("spec") or {}).get("shutdown") for run in runs if run["metadata"]["name"] == workflow)
+    bucket = Bucket.from_environment(connections=2)
+    try:
+        return late_report(bucket, os.environ.get("TIPHYS_ARTIFACT_FOLDER", ""), outputs_folder(), stopped=stopped)
+    finally:
+        bucket.close()
+
+
+def late_report(bucket: Bucket, place: str, folder: Path, *, stopped: bool) -> VerifyReportOutputs:
+    """Build a report from the records that a run left in the bucket. Do not rebuild a report that already exists.
+
+    Args:
+        bucket: The artifact bucket.
+        place: The run's folder in the bucket.
+        folder: The local directory for the report files.
+        stopped: Whether a user stopped the run.
+    """
+    if f"{place}/{JSON}" in bucket.keys(f"{place}/"):
+        log("report-skipped", why="the run already has a report")
+        stored = json.loads(bucket.get(f"{place}/{JSON}"))
+        outputs = VerifyReportOutputs(
+            str(stored["verdict"]), stored["rto_seconds"], stored["rpo_seconds"], f"{place}/{HTML}", None, None, None
+        )
+        compared = stored.get("comparison", {})
+        return replace(outputs, comparison=compared.get("status", ""), comparison_detail=compared.get("detail", ""))
+    result = read_result(bucket, place, stopped=stopped)
+    if result is None:
+        log("report-skipped", why="the verification never started")
+        return VerifyReportOutputs("", None, None, "", None, None, None)
+    return publish(bucket, place, result, folder)
+
+
+def read_result(bucket: Bucket, place: str, *, stopped: bool) -> Result | None:
+    """Compute a run's verdict from its records in S3. Return None if the verification request was never written."""
+    keys = bucket.keys(f"{place}/")
+
+    def record(kind: type[T], name: str) -> T | None:
+        return parse_record(kind, bucket.get(f"{place}/{name}"), name) if f"{place}/{name}" in keys else None
+
+    order = record(VerificationRequest, ORDER)
+    if order is None:
+        return None
+    return judge(
+        order,
+        record(ObjectsResult, OBJECTS),
+        record(ScratchTimes, SCRATCH),
+        record(RestoreResult, RESTORATION),
+        record(DataResult, CHECKS),
+        record(ReplayResult, REPLAY),
+        ended_at=now(),
+        stopped=stopped,
+    )
+
+
+def publish(bucket: Bucket, place: str, result: Result, folder: Path) -> VerifyReportOutputs:
+    """Write the HTML, JSON and XML reports into `folder`, and store the verdict in the backup bucket.
+
+    An INVALID or ABORTED verdict is not stored, because it would hide the verdict of an earlier run.
+    """
+    html, json_path, xml = folder / HTML, folder / JSON, folder / XML
+    html.write_text(verify_page.render(result))
+    json_path.write_text(json.dumps(verify_page.to_json(result), indent=1, default=str) + "\n")
+    xml.write_bytes(verify_page.to_xml(result))
+    report = f"{place}/{HTML}" if place else str(html)
+    log("verdict-reached", verdict=result.outcome, sentence=result.sentence, problems=result.problems)
+    if result.outcome in (Outcome.PASS, Outcome.FAIL):
+        key = f"{VERIFICATIONS}/{result.order.backup}/{result.order.run}.json"
+        bucket.put(key, json.dumps(summary(result, report), indent=1).encode())
+        log("verdict-stored", key=key)
+    # Release the read lease that `verify-prepare` took to protect the backup from pruning.
+    bucket.delete(f"{leases.FOLDER}/{result.order.backup}/{result.order.run}.lingers")
+    return VerifyReportOutputs(
+        result.outcome.value,
+        result.rto_seconds,
+        result.rpo_seconds,
+        report,
+        html,
+        json_path,
+        xml,
+        comparison=result.comparison.status,
+        comparison_detail=result.comparison.detail,
+    )
+
+
+def summary(result: Result, report: str) -> dict[str, Any]:
+    """Return the verdict record that `tiphys backups list` and `prune-backups` read."""
+    return {
+        "backup": result.order.backup,
+        "namespace": result.order.namespace,
+        "verdict": result.outcome.value,
+        "at": result.ended_at,
+        "rtoSeconds": result.rto_seconds,
+        "rpoSeconds": result.rpo_seconds,
+        "run": result.order.run,
+        "report": report,
+        "mode": result.order.mode,
+        "sound": result.sound,
+        "problems": list(result.problems),
+        "comparison": result.comparison.status,
+    }

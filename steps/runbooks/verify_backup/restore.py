@@ -1,0 +1,49 @@
+"""The `verify-restore` step, which runs the regular restore into the scratch cluster and records the result."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from steps.backups.physical.seeding.seed import NotStarted
+from steps.backups.scratch.load import provide_server
+from steps.backups.scratch.records import (
+    ORDER,
+    RESTORATION,
+    RestoreResult,
+    VerificationRequest,
+    dump_record,
+    load_record,
+    now,
+)
+from steps.clients.kube import client
+from steps.core.declare import artifact, input_file, option, outputs_folder, parameter, step
+from steps.core.errors import BadParameters, Refused, StepError, Temporary
+from steps.core.log import log
+from steps.core.parameters import NAMESPACE_NAME
+
+
+@dataclass(frozen=True)
+class VerifyRestoreOutputs:
+    restored: bool = parameter("Whether the restore succeeded.")
+    replay: bool = parameter("Whether the binlog archive will be replayed on the restored backup.")
+    restoration: Path = artifact("Start and end time of the restore, and its error if it failed.", RESTORATION)
+
+
+@step("verify-restore")
+@option("--namespace", required=True, type=NAMESPACE_NAME, help="Namespace of the scratch cluster.")
+@input_file("--order", ORDER, "The verification request written by verify-prepare.")
+def verify_restore(namespace: str, order: Path) -> VerifyRestoreOutputs:
+    """Restore the backup into the scratch cluster. A failed restore is reported without failing this step."""
+    request = load_record(VerificationRequest, order)
+    started, rows, failure, refused = now(), 0, "", False
+    try:
+        rows = provide_server(client.connect(namespace), request)
+    except Temporary:
+        raise  # Do not blame the backup for an outage of S3 or the server. A retry resumes the restore.
+    except StepError as error:
+        failure, refused = str(error), isinstance(error, (Refused, BadParameters, NotStarted))
+        log("restore-failed", error=type(error).__name__, message=failure)
+    path = outputs_folder() / RESTORATION
+    path.write_bytes(dump_record(RestoreResult(started, now(), rows, failure, refused)))
+    return VerifyRestoreOutputs(not failure, request.binlogs and not failure, path)

@@ -1,0 +1,110 @@
+"""The list of all checks that check-cluster runs, in the order in which they are reported."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from steps.backups.status.backups import BackupStatus, judge_backups
+from steps.backups.status.binlog_checks import Archiving, judge_archiving, judge_recovery
+from steps.cluster.divergence import MemberComparison
+from steps.cluster.health import config_drift, data, members, placement, routers, servers, storage
+from steps.cluster.health.divergence import judge_divergence
+from steps.cluster.health.facts import Facts
+from steps.cluster.health.finding import Finding, unknown
+from steps.cluster.health.placement import Placement
+from steps.cluster.health.prepared_xa import judge_prepared
+from steps.cluster.health.servers import Server
+from steps.cluster.health.storage import Volume
+
+
+@dataclass(frozen=True)
+class Inspection:
+    """All data that was collected about one cluster.
+
+    Attributes:
+        facts: State of the group, the Routers and the tables.
+        servers: State that each server reports about itself.
+        placement: Pods, nodes, PodDisruptionBudgets and locks.
+        volumes: Data volumes of the servers.
+        config: The copy of ``spec.mycnf`` in the cluster's ConfigMap, or None if it could not be read.
+        config_error: Reason why the ConfigMap could not be read.
+        declaration: Findings about the cluster's entry in ConfigMap tiphys-clusters.
+        accounts: Findings about the operator and Router accounts of other clusters.
+    """
+
+    facts: Facts
+    servers: Sequence[Server]
+    placement: Placement
+    volumes: Sequence[Volume]
+    mycnf: str
+    config: str | None
+    config_error: str
+    protection: BackupStatus
+    archiving: Archiving = field(default_factory=Archiving)
+    comparison: MemberComparison = field(default_factory=MemberComparison)
+    declaration: Sequence[Finding] = ()
+    accounts: Sequence[Finding] = ()
+
+
+BASIC: Mapping[str, Callable[[Facts], list[Finding]]] = {
+    "members": members.judge_members,
+    "writers": members.judge_writers,
+    "operator": members.judge_operator,
+    "metadata": members.judge_metadata,
+    "pods": members.judge_pods,
+    "routers": routers.judge_routers,
+    "replication": data.judge_replication,
+    "tables": data.judge_tables,
+    "restores": data.judge_restores,
+}
+"""The health checks that need only a cluster's `Facts`, keyed by the subject that each one examines."""
+
+
+def _configuration(inspection: Inspection) -> list[Finding]:
+    findings = config_drift.judge_wanted_settings(inspection.servers, inspection.mycnf, inspection.config)
+    if inspection.config is None:
+        findings.append(
+            unknown("configuration", inspection.config_error, f"kubectl get configmap {inspection.facts.name}-initconf")
+        )
+    return findings
+
+
+DEEP: Mapping[str, Callable[[Inspection], list[Finding]]] = {
+    "divergence": lambda inspection: judge_divergence(inspection.comparison),
+    "mode": lambda inspection: members.judge_mode(inspection.servers, inspection.facts.topology),
+    "servers": lambda inspection: servers.judge_silence(inspection.servers),
+    "lag": lambda inspection: servers.judge_lag(inspection.servers),
+    "settings": lambda inspection: config_drift.judge_members_settings(inspection.servers),
+    "configuration": _configuration,
+    "pending settings": lambda inspection: config_drift.judge_pending_settings(inspection.servers),
+    "connections": lambda inspection: servers.judge_connections(inspection.servers),
+    "certificates": lambda inspection: servers.judge_certificates(inspection.servers),
+    "clocks": lambda inspection: servers.judge_clocks(inspection.servers),
+    "storage": lambda inspection: storage.judge_storage(inspection.volumes),
+    "spread": lambda inspection: placement.judge_spread(inspection.placement, inspection.facts.topology),
+    "cordoned nodes": lambda inspection: placement.judge_cordons(inspection.placement),
+    "disruption budget": lambda inspection: placement.judge_budget(inspection.placement, inspection.facts.topology),
+    "role labels": lambda inspection: placement.judge_labels(inspection.placement, inspection.facts.topology),
+    "router versions": lambda inspection: placement.judge_router_versions(
+        inspection.placement, inspection.facts.topology
+    ),
+    "notes": lambda inspection: placement.judge_notes(inspection.placement, bool(inspection.facts.writers_by_mode)),
+    "protection": lambda inspection: judge_backups(inspection.protection),
+    "binlogs": lambda inspection: judge_archiving(inspection.archiving, inspection.protection),
+    "recovery": lambda inspection: judge_recovery(inspection.servers),
+    "XA transactions": lambda inspection: judge_prepared(inspection.servers),
+    "declaration": lambda inspection: list(inspection.declaration),
+    "accounts": lambda inspection: list(inspection.accounts),
+}
+"""The health checks that need all collected data (an `Inspection`), keyed by the subject that each one examines."""
+
+
+def judge_facts(facts: Facts) -> list[Finding]:
+    """Return the findings of the checks that need only `Facts`, including the checks that passed."""
+    return [finding for judge in BASIC.values() for finding in judge(facts)]
+
+
+def judge_all(inspection: Inspection) -> list[Finding]:
+    """Return the findings of all checks, including those that passed."""
+    return judge_facts(inspection.facts) + [finding for judge in DEEP.values() for finding in judge(inspection)]

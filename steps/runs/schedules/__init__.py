@@ -1,0 +1,1 @@
+"""Starts runs for the clusters that have opted in to a schedule."""
