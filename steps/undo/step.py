@@ -90,7 +90,11 @@ def _roll_back(kube: Kube, name: str, lock: ClusterLock) -> None:
     runbook = lock_owner(lock.fault)
     if custom.MARK in lock.previous_state:
         custom.roll_back(kube, name, lock)
-    elif runbook is not None and runbook.rollback:
+    elif runbook is None:
+        from steps.undo.rollbacks import revert_fault
+
+        revert_fault(kube, name, lock)  # A program may have added its own fault to the registry.
+    elif runbook.rollback:
         resolve_name(runbook.rollback)(kube, name, lock)
 
 
