@@ -6,6 +6,7 @@ import gc
 import inspect
 import os
 import signal
+import sys
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -22,6 +23,11 @@ from waiting import FastClock
 from steps.polling import use_clock
 from tiphys.local.process.settings import PLATFORM_VARIABLE
 from tiphys.local.s3 import build, programs
+
+# Show the compared values if an assertion in a helper fails, as pytest does for test files.
+pytest.register_assert_rewrite(
+    *{path.stem for path in Path(__file__).with_name("help").glob("*.py")} - set(sys.modules)
+)
 
 # Use fixed examples and no deadline, so that a failure in CI can be reproduced anywhere.
 hypothesis.settings.register_profile(

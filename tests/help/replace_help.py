@@ -128,3 +128,18 @@ def at(pattern: str, action: Callable[[], object], occurrence: int = 1) -> Any:
 
 def die() -> None:
     raise Killed
+
+
+def die_at(patch: pytest.MonkeyPatch, module: Any, after: int) -> None:
+    """Make `module` raise `Killed` on its Nth write statement, where N is `after`."""
+    left = [after]
+    run = query
+
+    def query_or_die(connection: Any, sql: str, parameters: Any = ()) -> Any:
+        if not sql.lstrip().startswith(("SELECT", "SHOW", "USE", "SET")):
+            left[0] -= 1
+            if not left[0]:
+                raise Killed
+        return run(connection, sql, parameters)
+
+    patch.setattr(module, "query", query_or_die)

@@ -10,7 +10,8 @@ from typing import Any
 from platform_run import Platform
 
 from steps.kube.pods import is_ready, name_of, why_not_ready
-from steps.mysql.connection import root_credentials
+from steps.locks import cluster_lock
+from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
 from steps.mysql.topology import Topology, read_topology
 from steps.mysql.waiting import read_cluster
 from steps.polling import poll
@@ -81,3 +82,16 @@ def _short(line: str) -> str:
     known = ("time", "level", "part", "logger", "event")
     rest = " ".join(f"{key}={value}" for key, value in fields.items() if key not in known)
     return f"{str(fields.get('time'))[11:19]} {fields.get('event')} {rest}"[:240]
+
+
+def ledgers(platform: Platform, cluster: str) -> list[Any]:
+    """Query for the schema that holds a drill's test writes. The result is empty once the schema has been dropped."""
+    primary = topology(platform, cluster).primary
+    assert primary is not None
+    credentials = root_credentials(platform.kube, platform.kube.cluster(cluster))
+    with session(primary.address, SERVER_PORT, credentials) as connection:
+        return query(connection, "SHOW SCHEMAS LIKE 'tiphys'")
+
+
+def lock_of(platform: Platform, cluster: str) -> cluster_lock.ClusterLock | None:
+    return cluster_lock.read(platform.kube.cluster(cluster))

@@ -6,12 +6,12 @@ import os
 import signal
 import time
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 from cluster_health import topology, wait_until_healthy
 from platform_run import Platform, kill_server
+from run_steps import step_of
 from waiting import eventually
 
 from steps.dumps.layout import FOLDER
@@ -56,19 +56,6 @@ def run_sql(platform: Platform, cluster: str, *statements: str, address: str = "
     with session(address, SERVER_PORT, credentials) as connection:
         query(connection, "SET SESSION print_identified_with_as_hex = ON")
         return [query(connection, statement) for statement in statements]
-
-
-def step_of(platform: Platform, name: str) -> int | None:
-    """Return the PID of a run's current step, or None."""
-    for pid in platform.leftovers():
-        try:
-            words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
-            variables = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
-        except OSError:
-            continue
-        if any(word.endswith(b"/step") for word in words) and f"TIPHYS_WORKFLOW={name}".encode() in variables:
-            return pid
-    return None
 
 
 @pytest.fixture(scope="module")

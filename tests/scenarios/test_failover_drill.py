@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 import yaml
-from cluster_health import topology, wait_until_healthy
+from cluster_health import ledgers, lock_of, topology, wait_until_healthy
 from operator_changes import Changes
 from platform_run import Platform, wait_for
+from run_steps import phase, running_pods, step_phases
 
-from steps.locks import cluster_lock
 from steps.mysql.connection import SERVER_PORT, query, root_credentials, session
 
 EXAMPLE = Path(__file__).parents[2] / "examples/webapp"
@@ -28,29 +28,6 @@ OUTPUTS = {
     "new-primary",
     "report",
 }
-
-
-def ledgers(platform: Platform, cluster: str) -> list[Any]:
-    """Query for the schema that holds a drill's test writes. The result is empty once the schema has been dropped."""
-    primary = topology(platform, cluster).primary
-    assert primary is not None
-    credentials = root_credentials(platform.kube, platform.kube.cluster(cluster))
-    with session(primary.address, SERVER_PORT, credentials) as connection:
-        return query(connection, "SHOW SCHEMAS LIKE 'tiphys'")
-
-
-def lock_of(platform: Platform, cluster: str) -> cluster_lock.ClusterLock | None:
-    return cluster_lock.read(platform.kube.cluster(cluster))
-
-
-def step_phases(workflow: dict[str, Any]) -> dict[str, str]:
-    """Return the phase of each pod step by template name."""
-    found = workflow["status"].get("nodes", {}).values()
-    return {node["templateName"]: node["phase"] for node in found if node["type"] == "Pod"}
-
-
-def phase(platform: Platform, name: str) -> str:
-    return str((platform.kube.get("workflows", name).get("status") or {}).get("phase") or "")
 
 
 @pytest.fixture
@@ -375,8 +352,3 @@ def process_state(pid: int) -> str:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][:1]
     except OSError:
         return ""
-
-
-def running_pods(platform: Platform, name: str) -> list[str]:
-    pods = platform.kube.all("pods", f"workflows.argoproj.io/workflow={name}")
-    return [pod["metadata"]["name"] for pod in pods if pod["status"].get("phase") in ("Pending", "Running")]

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from platform_run import Platform
-from test_failover_drill import step_phases
+from run_steps import step_phases
 
 from steps.mysql.topology import read_topology
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from cluster_health import pending_work, topology, wait_until_healthy
+from cluster_health import ledgers, lock_of, pending_work, topology, wait_until_healthy
 from platform_run import Platform, wait_for
-from test_failover_drill import ledgers, lock_of, phase, running_pods
+from run_steps import phase, running_pods
 
 from steps.kube import cordon
 from steps.kube.pods import is_ready

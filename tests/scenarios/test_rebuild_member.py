@@ -11,10 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cluster_health import topology, wait_until_healthy
+from cluster_health import lock_of, topology, wait_until_healthy
 from operator_changes import Changes
 from platform_run import Platform, wait_for
-from test_failover_drill import lock_of
 
 from steps.errors import Temporary
 from steps.kube.drain import WORKFLOW_LABEL

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 import pytest
 from cluster_health import topology
 from platform_run import wait_for
-from test_restore_point_in_time import Shop, connect
+from shop_writers import Shop, connect
 
 from steps.kube.drain import WORKFLOW_LABEL
 from steps.locks import cluster_lock, journal

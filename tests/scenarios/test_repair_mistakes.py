@@ -21,9 +21,9 @@ from functools import partial
 import pytest
 from cluster_health import topology, wait_until_healthy
 from platform_run import TIPHYS, kill_server, wait_for
+from run_steps import step_of
 from shop_clients import ACTIVE, CUSTOMERS, NO_PARENT, NO_TABLE, TABLES, ShopClients
-from test_backup_restore import step_of
-from test_restore_point_in_time import Shop, connect
+from shop_writers import Shop, connect
 from waiting import eventually
 
 from steps.kube.drain import WORKFLOW_LABEL

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 import pytest
 from cluster_health import topology
 from platform_run import wait_for
-from test_restore_point_in_time import Shop, connect
+from shop_writers import Shop, connect
 from waiting import eventually
 
 from steps.binlogs.divergence import compare_members

@@ -5,10 +5,9 @@ from __future__ import annotations
 import time
 
 import pytest
-from cluster_health import topology, wait_until_healthy
+from cluster_health import ledgers, lock_of, topology, wait_until_healthy
 from operator_changes import Changes
 from platform_run import Platform, kill_server, wait_for
-from test_failover_drill import ledgers, lock_of
 
 from steps.kube.pods import is_ready
 from steps.mysql.connection import SERVER_PORT, query, root_credentials, session

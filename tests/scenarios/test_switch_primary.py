@@ -7,10 +7,10 @@ import json
 from typing import Any
 
 import pytest
-from cluster_health import topology, wait_until_healthy
+from cluster_health import ledgers, lock_of, topology, wait_until_healthy
 from operator_changes import Changes
 from platform_run import Finished, Platform, wait_for
-from test_failover_drill import ledgers, lock_of, phase, step_phases
+from run_steps import phase, step_phases
 
 from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import NAMESPACE

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from platform_run import wait_for
-from test_restore_point_in_time import Shop, connect
+from shop_writers import Shop, connect
 
 from steps.binlogs.replay import executed
 from steps.kube.drain import WORKFLOW_LABEL

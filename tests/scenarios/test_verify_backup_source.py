@@ -4,8 +4,8 @@ import json
 
 import pytest
 from cluster_health import topology
-from test_restore_point_in_time import connect
-from test_restore_point_in_time import shop as shop  # Imported as a pytest fixture.
+from shop_writers import connect
+from shop_writers import shop as shop  # Imported as a pytest fixture.
 
 from steps.mysql.connection import query
 from steps.mysql.innodbcluster import BACKUPS_LABEL

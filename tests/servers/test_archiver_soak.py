@@ -2,18 +2,15 @@
 
 import base64
 import itertools
-import json
 import os
 import random
 import re
-import shutil
 import subprocess
 import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -21,6 +18,7 @@ import s3_faults
 from apiserver_help import ApiServer, pod
 from backup_server import alone, test_address
 from binlog_help import assert_holds_once, purge, reset_gtids, sql
+from keyring_help import with_keyring
 from mysql_group import ROOT, mysql_group
 from waiting import eventually
 
@@ -123,19 +121,6 @@ def test_a_pod_that_is_being_replaced_is_awaited_before_a_gap_is_recorded(make_w
     eventually(lambda: "waiting for the other servers" in world.log())
     world.add_pod(1)
     world.assert_complete()
-
-
-def with_keyring(mysql, folder):
-    """Return a copy of a MySQL installation with a keyring enabled.
-
-    A copy is needed because the keyring's manifest file must be in the same folder as `mysqld`.
-    """
-    shutil.copy(mysql.command("mysqld")[-1], folder)
-    shutil.copytree(mysql.plugin_dir, folder / "plugins")
-    (folder / "mysqld.my").write_text(json.dumps({"components": "file://component_keyring_file"}))
-    settings = {"path": str(folder / "keys"), "read_only": False}
-    (folder / "plugins" / "component_keyring_file.cnf").write_text(json.dumps(settings))
-    return replace(mysql, programs=(folder, *mysql.programs), plugin_dir=folder / "plugins")
 
 
 def test_encrypted_binlog_in_unencrypted_archive_logs_a_warning(make_world, tmp_path, monkeypatch):

@@ -9,11 +9,11 @@ from dataclasses import replace
 
 import pytest
 from binlog_help import Archived, sql
+from binlogs_cli_help import bucket as bucket  # Imported as a pytest fixture.
+from binlogs_cli_help import listed, run, secret
+from binlogs_cli_help import shop as shop  # Imported as a pytest fixture.
 from mysql_group import ROOT
 from rich.cells import cell_len
-from test_binlogs_command import bucket as bucket  # Imported as a pytest fixture.
-from test_binlogs_command import listed, run, secret
-from test_binlogs_command import shop as shop  # Imported as a pytest fixture.
 
 from steps.binlogs.archive import Archive
 

@@ -12,12 +12,12 @@ from decimal import Decimal
 import mysql.connector
 import pytest
 from binlog_help import sql
+from binlogs_cli_help import bucket as bucket  # Imported as a pytest fixture.
+from binlogs_cli_help import shop as shop  # Imported as a pytest fixture.
 from hypothesis import HealthCheck, Phase, given, settings
 from mysql_group import ROOT
+from random_table_setup import LAX
 from random_tables import JSON, SHAPES, Column, Table, quoted, table
-from test_backup_property import LAX
-from test_binlogs_command import bucket as bucket  # Imported as a pytest fixture.
-from test_binlogs_command import shop as shop  # Imported as a pytest fixture.
 
 from steps.mysql.connection import query, session
 from tiphys.binlogs.charsets import decode_text

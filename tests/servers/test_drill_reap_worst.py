@@ -3,25 +3,23 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
 from apiserver_help import ApiServer
-from book_help import make_book
+from reap_help import FAULT, drilled, noted, run
+from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.errors import Temporary
 from steps.faults.fault import Fault, FaultContext
 from steps.faults.registry import FAULTS
 from steps.kube import cordon
 from steps.kube.client import Kube
-from steps.locks import cluster_lock, journal
+from steps.locks import cluster_lock
 from steps.polling import Clock, use_clock
-from steps.reap.step import reap
 from steps.undo import step as undo
-
-FAULT = "of-this-test"
 
 
 class CallbackFault(Fault):
@@ -35,33 +33,6 @@ class CallbackFault(Fault):
     def undo(self, context: FaultContext, before: dict[str, Any]) -> list[str]:
         self._meddle(context.cluster)
         return ["something"]
-
-
-@pytest.fixture
-def kube(own_api: ApiServer) -> Iterator[Kube]:
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "root"}, "stringData": {"rootPassword": "x"}}
-    with own_api.connect() as client:
-        make_book(client)
-        client.create("secrets", secret)
-        yield client
-
-
-def drilled(kube: Kube, name: str) -> None:
-    """Create a cluster that is locked by a drill whose workflow no longer exists."""
-    spec = {"secretName": "root", "instances": 3}
-    manifest = {"apiVersion": "mysql.oracle.com/v2", "kind": "InnoDBCluster", "metadata": {"name": name}, "spec": spec}
-    kube.create("innodbclusters", manifest)
-    cluster_lock.acquire(kube, name, cluster_lock.ClusterLock(f"drill-of-{name}", FAULT, cluster_lock.now()))
-
-
-def noted(kube: Kube) -> list[str]:
-    """Return the names of the workflows that hold a cluster lock, followed by those in the drill journal."""
-    found = [cluster_lock.read(cluster) for cluster in kube.all("innodbclusters")]
-    return [lock.workflow for lock in found if lock] + [entry.lock.workflow for entry in journal.entries(kube)]
-
-
-def run() -> int:
-    return int(reap.function(namespace="tiphys").reaped)
 
 
 def test_reap_continues_if_a_cluster_is_deleted_meanwhile(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from apiserver_help import object_of
 from book_help import make_book
+from group_cluster import make_pod
 from mysql_group import ROOT, Server
-from test_mysql_switch_primary import make_pod
 
 from steps.errors import Refused, StepError
 from steps.kube.client import Kube

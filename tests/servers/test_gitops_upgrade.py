@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_mysql_upgrade import Platform, assert_settled, pod_uids, upgrade
-from test_mysql_upgrade import platform as platform  # Imported as a pytest fixture.
+from upgrade_help import Platform, assert_settled, pod_uids, upgrade
+from upgrade_help import platform as platform  # Imported as a pytest fixture.
 
 from steps.errors import StepError
 from steps.upgrade_cluster.rollback import set_version

@@ -9,7 +9,7 @@ from unittest.mock import ANY, Mock
 import pytest
 from apiserver_help import pod
 from drill_facts import facts
-from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
+from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.drills.parameters import DrillParameters
 from steps.drills.run import Drill

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 import yaml
 from apiserver_help import needs_kubectl
-from test_install_checks import MERGE, deployment, put
-from test_install_local import few_workflows as few_workflows
-from test_install_local import install, run
-from test_install_local import kube as kube
-from test_install_local import settings as settings
-from test_install_local import small_pack as small_pack
+from controller_objects import MERGE, deployment, put
+from local_install_help import few_workflows as few_workflows  # Imported as a pytest fixture.
+from local_install_help import install, run
+from local_install_help import kube as kube  # Imported as a pytest fixture.
+from local_install_help import settings as settings  # Imported as a pytest fixture.
+from local_install_help import small_pack as small_pack  # Imported as a pytest fixture.
 
 from steps.kube.workflows import INSTANCE_LABEL
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster

@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from controller_objects import MERGE, Object, deployment, put, status
+from dead_letter_help import letter, run
+from local_install_help import kube as kube  # Imported as a pytest fixture.
+from local_install_help import settings as settings  # Imported as a pytest fixture.
 from s3_real import own_s3
-from test_install_local import kube as kube
-from test_install_local import settings as settings
-from test_undelivered import letter, run
 
 from tiphys.install import (
     check_cluster,
@@ -30,29 +31,6 @@ from tiphys.local.process.settings import Settings
 from tiphys.runs import undelivered
 from tiphys.runs.api import Address, Cluster
 from tiphys.runs.errors import Forbidden
-
-Object = dict[str, Any]
-MERGE = "application/merge-patch+json"
-
-
-def deployment(name: str, image: str, ready: int, labels: dict[str, str] | None = None, *args: str) -> Object:
-    labels = labels or {"app": name}
-    container = {"name": "main", "image": image, "args": list(args)}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
-    spec = {"replicas": 1, "selector": {"matchLabels": labels}, "template": template}
-    meta = {"name": name, "namespace": "tiphys", "labels": labels}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": meta, "spec": spec, "status": status(ready)}
-
-
-def status(ready: int) -> Object:
-    return {"replicas": 1, "readyReplicas": ready}
-
-
-def put(kube: Kube, item: Object) -> None:
-    """Create or update an object, and set its status as its controller would."""
-    kube.create(item)
-    kube.call("PATCH", kube.path_of(item), {"spec": item.get("spec")}, content_type=MERGE)
-    kube.call("PATCH", f"{kube.path_of(item)}/status", {"status": item["status"]}, content_type=MERGE)
 
 
 @pytest.fixture

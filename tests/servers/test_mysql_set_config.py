@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from apiserver_help import ApiServer, object_of
 from book_help import make_book
+from group_kubelet import Kubelet, leave, primary, started
 from mysql_group import ROOT, SETTINGS, Server
-from test_mysql_restart import Kubelet, leave, primary, started
 from waiting import eventually
 
 from steps.errors import BadParameters, Refused, StepError

@@ -12,11 +12,11 @@ from typing import Any
 
 import mysql.connector
 import pytest
+from group_cluster import kube as kube  # Imported as a pytest fixture.
+from group_cluster import place as place  # Imported as a pytest fixture.
+from group_cluster import run
+from group_cluster import servers as servers  # Imported as a pytest fixture.
 from mysql_group import REPLICATION, ROOT, Server
-from test_mysql_switch_primary import kube as kube  # Imported as a pytest fixture.
-from test_mysql_switch_primary import place as place  # Imported as a pytest fixture.
-from test_mysql_switch_primary import run
-from test_mysql_switch_primary import servers as servers  # Imported as a pytest fixture.
 from waiting import eventually
 
 from steps.drills.guards import DrillFacts

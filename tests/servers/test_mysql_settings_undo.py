@@ -6,7 +6,7 @@ from typing import Any
 
 import mysql.connector
 import pytest
-from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
+from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.errors import Temporary
 from steps.kube.client import Kube

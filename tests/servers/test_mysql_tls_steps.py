@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from book_help import make_book
 from mysql_group import Server
-from test_mysql_tls import Present, cipher, credentials_for, issued
-from test_mysql_tls import present as present  # Imported as a pytest fixture.
-from test_verify_scratch import order
+from scratch_help import order
+from tls_help import Present, cipher, credentials_for, issued
+from tls_help import present as present  # Imported as a pytest fixture.
 
 from steps.archive_binlogs.account import account_for, create_account
 from steps.check_cluster.step import check_all_clusters

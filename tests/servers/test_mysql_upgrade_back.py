@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from test_drill_reap_worst import drilled, noted, run
-from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
+from reap_help import drilled, noted, run
+from reap_help import kube as kube  # Imported as a pytest fixture.
 
 from steps.errors import StepError
 from steps.kube.client import Kube

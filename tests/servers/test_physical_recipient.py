@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
+from keyring_help import with_keyring
 from mysql_group import ROOT
 from physical_help import (
     CLONING,
@@ -24,7 +25,6 @@ from physical_help import (
     sql,
     take,
 )
-from test_archiver_soak import with_keyring
 from waiting import eventually
 
 from steps.errors import Refused, StepError

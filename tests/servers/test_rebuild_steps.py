@@ -5,11 +5,11 @@ from contextlib import contextmanager, suppress
 import pytest
 from apiserver_help import object_of
 from binlog_help import sql
+from divergence_help import catch_up, commit_empty, insert, next_gtid, on_secondary, shop, stopped
+from group_cluster import READY, make_cluster
 from killing import Killed
 from mysql_group import FORGET, GROUP, REGISTER, THREE
 from roles_help import may
-from test_diverged_members import catch_up, commit_empty, insert, next_gtid, on_secondary, shop, stopped
-from test_mysql_switch_primary import READY, make_cluster
 
 from steps.check_cluster.examine import examine
 from steps.errors import Refused, StepError, TimedOut, VerdictFail

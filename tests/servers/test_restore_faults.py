@@ -12,8 +12,8 @@ import pytest
 from killing import Killed
 from mysql_group import MEMBER, ROOT, Server, free_ports
 from platform_help import own_subnet
-from test_restore_replace import die_at
-from test_restore_server import SUMS, VECTOR, BreakingSource, sums
+from replace_help import die_at
+from sample_dump import SUMS, VECTOR, BreakingSource, assert_restored, phase
 
 from steps.dumps.metadata import read_plan
 from steps.dumps.source import FolderSource
@@ -41,23 +41,6 @@ def connection(server: Server) -> Iterator[Any]:
 def restore(source: FolderSource | None = None, **options: Any) -> RestoreOutputs:
     options = {"name": "vector", "only": [], "parallel": 2, **options}
     return restore_from(source or FolderSource(VECTOR), Target(MEMBER, ROOT), **options)
-
-
-def phase(connection: Any) -> str:
-    return str(query(connection, "SELECT phase FROM tiphys.restores ORDER BY started DESC LIMIT 1")[0][0])
-
-
-def assert_restored(connection: Any) -> None:
-    """Assert that the sample dump is fully restored and that the restore is recorded as done."""
-    assert sums(connection) == SUMS and phase(connection) == "done"
-    for table in ("shop.rich", "shop.vacant"):
-        query(connection, f"SELECT COUNT(*) FROM {table}")
-    assert query(connection, "SELECT shop.twice(4)") == [(8,)]
-    assert [row[0] for row in query(connection, "SHOW TRIGGERS IN shop")] == ["code_bi"]
-    assert [row[1] for row in query(connection, "SHOW EVENTS IN shop")] == ["yearly"]
-    assert "GRANT SELECT, INSERT ON `shop`.* TO `shopper`@`%`" in [
-        row[0] for row in query(connection, "SHOW GRANTS FOR shopper")
-    ]
 
 
 @pytest.mark.parametrize(

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
-from test_restore_replace import die_at
-from test_restore_server import SUMS, VECTOR, edit
+from replace_help import die_at
+from sample_dump import SUMS, VECTOR, edit
 
 from steps.dumps.source import FolderSource
 from steps.mysql.connection import query, session

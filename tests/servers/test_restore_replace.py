@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
+from replace_help import die_at
+from sample_dump import SUMS, VECTOR, flip, restore, sums, with_library, with_manifest
 from soak import soak_but
-from test_restore_server import SUMS, VECTOR, flip, restore, sums, with_library, with_manifest
 
 from steps.dumps import restore_state
 from steps.dumps.metadata import read_plan
@@ -232,21 +233,6 @@ def test_restore_killed_while_moving_old_tables_resumes(
         "orders",
         "vacant",
     }
-
-
-def die_at(patch: pytest.MonkeyPatch, module: Any, after: int) -> None:
-    """Make `module` raise `Killed` on its Nth write statement, where N is `after`."""
-    left = [after]
-    run = query
-
-    def query_or_die(connection: Any, sql: str, parameters: Any = ()) -> Any:
-        if not sql.lstrip().startswith(("SELECT", "SHOW", "USE", "SET")):
-            left[0] -= 1
-            if not left[0]:
-                raise Killed
-        return run(connection, sql, parameters)
-
-    patch.setattr(module, "query", query_or_die)
 
 
 @pytest.mark.parametrize("after", soak_but([9], range(1, 30)))

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
-import re
 import shutil
 import subprocess
 import sys
@@ -17,27 +15,27 @@ import pytest
 import zstandard
 from killing import Killed
 from mysql_group import MEMBER, ROOT, Server
+from sample_dump import (
+    SUMS,
+    VECTOR,
+    BreakingSource,
+    edit,
+    flip,
+    restore,
+    sums,
+    with_library,
+    with_manifest,
+)
 from waiting import eventually
 
-from steps.dumps import layout, restore_state
-from steps.dumps.manifest import File, Manifest
-from steps.dumps.source import FolderSource, Stream
+from steps.dumps import restore_state
+from steps.dumps.manifest import Manifest
 from steps.errors import Refused, StepError
 from steps.mysql.connection import query, session
 from steps.restore import rows as load_rows
 from steps.restore.chunk_stream import DamagedChunk
 from steps.restore.rows import Target
-from steps.restore.step import RestoreOutputs, restore_from
-
-VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
-SUMS = {
-    "shop.customer": 2820272405,
-    "shop.orders": 3656933838,
-    "shop.log_unique": 2899731556,
-    "shop.code": 3554093661,
-    "shop.vacant": 0,
-}
-"""Table checksums after MySQL Shell itself loads the sample dump (see the dump's README)."""
+from steps.restore.step import restore_from
 
 
 @pytest.fixture
@@ -53,15 +51,6 @@ def connection(server: Server) -> Iterator[Any]:
 @pytest.fixture
 def dump(tmp_path: Path) -> Path:
     return Path(shutil.copytree(VECTOR, tmp_path / "dump"))
-
-
-def restore(folder: Path = VECTOR, **options: Any) -> RestoreOutputs:
-    options = {"name": "vector", "only": [], "parallel": 2, **options}
-    return restore_from(FolderSource(folder), Target(MEMBER, ROOT), **options)
-
-
-def sums(connection: Any, *tables: str) -> dict[str, int]:
-    return {str(name): value for name, value in query(connection, f"CHECKSUM TABLE {', '.join(tables or SUMS)}")}
 
 
 def schemas(connection: Any) -> set[str]:
@@ -85,68 +74,6 @@ def test_mysql_shell_dump_is_restored_exactly(connection: Any) -> None:
     )
 
 
-def with_manifest(folder: Path, **changed: Any) -> None:
-    """Write the `tiphys.json` that a Tiphys backup would have."""
-    sizes = layout.Done.parse((folder / layout.DONE).read_bytes())
-    counts = {chunk: rows_of(folder / chunk) for chunk in sizes.chunk_bytes}
-    files = {
-        each.name: File(
-            each.stat().st_size,
-            hashlib.sha256(each.read_bytes()).hexdigest(),
-            counts.get(each.name),
-            sizes.chunk_bytes.get(each.name),
-        )
-        for each in folder.iterdir()
-    }
-    texts = dict.fromkeys(["cluster", "namespace", "server", "pod", "gtid_executed", "begin", "end"], "x")
-    manifest = Manifest(name="vector", server_version="9.7.4", tables=sizes.table_rows, files=files, **texts)
-    (folder / "tiphys.json").write_bytes(manifest.dump().replace(b'"format": 1', changed.get("format", b'"format": 1')))
-
-
-LIBRARY = """
---
--- Dumping libraries for database 'shop'
---
-
--- begin library `shop`.`sums`
-DROP LIBRARY IF EXISTS `sums`;
-/*!50003 SET @saved_sql_mode       = @@sql_mode */ ;
-/*!50003 SET sql_mode              = 'STRICT_TRANS_TABLES' */ ;
-DELIMITER ;;
-CREATE LIBRARY `sums`
-    LANGUAGE JAVASCRIPT
-AS $$ // it doesn't matter
-export function add(a, b) { return a + b } $$ ;;
-DELIMITER ;
-/*!50003 SET sql_mode              = @saved_sql_mode */ ;
--- end library `shop`.`sums`
-"""
-
-
-def with_library(folder: Path) -> Path:
-    """Add a library to a dump, in the layout of MySQL Shell 9.3 and newer, which has one file per object type."""
-    created, events, routines = re.split(r"(?=\n--\n-- Dumping )", (folder / "shop.sql").read_text())
-    head = created.partition("\n--\n-- Current")[0]
-    routines = routines.replace(
-        "\nRETURN x*2", "\n    LANGUAGE JAVASCRIPT\n    USING (`shop`.`sums`)\nAS $$ return 2 * x $$"
-    )
-    texts = {
-        "sql": created,
-        "events.sql": head + events,
-        "routines.sql": head + routines,
-        "libraries.sql": head + LIBRARY,
-    }
-    for end, text in texts.items():
-        (folder / f"shop.{end}").write_text(text)
-    capability = {"id": "multifile_schema_ddl", "description": "Multifile schema DDL - ...", "versionRequired": "9.3.0"}
-    instance = json.loads((folder / "@.json").read_text())
-    instance["capabilities"].append(capability)
-    (folder / "@.json").write_text(json.dumps(instance))
-    about = json.loads((folder / "shop.json").read_text()) | {"multifileDdl": True, "libraries": ["sums"]}
-    (folder / "shop.json").write_text(json.dumps(about))
-    return folder
-
-
 def test_libraries_and_their_callers_are_restored(connection: Any, dump: Path) -> None:
     restore(with_library(dump))
     assert sums(connection) == SUMS
@@ -165,17 +92,6 @@ def test_dump_with_unknown_capability_is_refused(connection: Any, dump: Path) ->
     with pytest.raises(StepError, match=r"innodb_vector_store.*Nothing was changed.*MySQL Shell 9.4.1"):
         restore(dump)
     assert not {"shop", "tiphys"} & schemas(connection)
-
-
-def rows_of(chunk: Path) -> int:
-    # Each newline ends a row, because MySQL Shell escapes the newlines inside values.
-    return zstandard.ZstdDecompressor().decompressobj().decompress(chunk.read_bytes()).count(b"\n")
-
-
-def flip(file: Path, offset: int) -> None:
-    content = bytearray(file.read_bytes())
-    content[offset] ^= 0x10
-    file.write_bytes(bytes(content))
 
 
 GLOBAL_LIMITS = {
@@ -282,11 +198,6 @@ def test_invalid_dump_is_refused_before_any_change(connection: Any, dump: Path, 
     assert not {"shop", "tiphys"} & schemas(connection)
 
 
-def edit(file: Path, old: str, new: str) -> None:
-    assert old in file.read_text()
-    file.write_text(file.read_text().replace(old, new))
-
-
 def phase(connection: Any) -> str:
     return str(query(connection, "SELECT phase FROM tiphys.restores")[0][0])
 
@@ -331,32 +242,6 @@ def test_truncated_mysql_shell_chunk_is_detected(connection: Any, dump: Path) ->
     with pytest.raises(DamagedChunk, match="truncated or replaced"):
         restore(dump)
     assert query(connection, "SELECT COUNT(*) FROM shop.orders") == [(0,)] and phase(connection) == "rows"
-
-
-class BreakingSource(FolderSource):
-    """A dump that raises `Killed` after a given number of bytes have been read from its chunks."""
-
-    def __init__(self, folder: Path, after: int) -> None:
-        super().__init__(folder)
-        self.left = after
-
-    def open(self, name: str) -> Stream:
-        stream = super().open(name)
-        if not name.endswith(".tsv.zst"):
-            return stream
-        source = self
-
-        class Breaking:
-            def read(self, size: int, /) -> bytes:
-                source.left -= size
-                if source.left < 0:
-                    raise Killed
-                return stream.read(size)
-
-            def close(self) -> None:
-                stream.close()
-
-        return Breaking()
 
 
 def test_killed_restore_resumes_without_loading_rows_twice(connection: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,8 +9,7 @@ import pytest
 from killing import Killed
 from mysql_group import MEMBER, ROOT, mysql_group
 from platform_help import own_subnet
-from test_restore_faults import assert_restored
-from test_restore_server import VECTOR
+from sample_dump import VECTOR, assert_restored
 from waiting import eventually
 
 from steps.binlogs.replay import executed

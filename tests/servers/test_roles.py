@@ -10,12 +10,13 @@ from pathlib import Path
 import pytest
 from book_help import make_book
 from roles_help import allows, documents, may, roles_of
-from test_verify_scratch import NAMESPACE, claim, create_or_resume, order, workflow
+from scratch_help import NAMESPACE, claim, order, workflow
 
 from steps.kube.client import CLUSTER_WIDE, RESOURCES, Kube
 from steps.mysql.innodbcluster import ClusterRequest, new_cluster
 from steps.reap.step import reap
 from steps.verify_backup import scratch_cluster
+from steps.verify_backup.scratch_cluster import create_or_resume
 
 STEPS = Path(__file__).parents[2] / "steps"
 RUNBOOKS, BACKUPS, VERIFICATIONS, REAP, SCHEDULES, DRAINS, GAME_DAYS, CONFIG, UPGRADES = (

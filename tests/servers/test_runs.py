@@ -14,20 +14,16 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import nullcontext
-from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 import boto3
 import pytest
 import yaml
 from apiserver_help import ApiServer
-from click.testing import CliRunner
 from gateway_help import (
     DRILL,
     create,
-    in_kube,
     objects,
     secret,
     start_gateway,
@@ -36,17 +32,15 @@ from gateway_help import (
     workflows,
 )
 from platform_help import running
+from runs_cli_help import ENDED, call, node, put_run
 
 from steps.faults.registry import FAULTS
-from tiphys.cli import cli
-from tiphys.local.api.client import Kube
 from tiphys.local.process.settings import Settings
 from tiphys.local.s3.credentials import load_or_make
 from tiphys.local.s3.state import wait_until_ready
 from tiphys.runs import reports
 
 REAL_DRILL = Path(__file__).parents[2] / "manifests/base/workflows/failover-drill.yaml"
-STARTED, ENDED = "2026-11-21T12:00:00Z", "2026-11-21T12:01:05Z"
 
 
 @pytest.fixture(scope="module")
@@ -55,56 +49,6 @@ def platform(api: ApiServer) -> Settings:
     create(settings.home, objects())
     create(settings.home, {"workflowtemplates": [yaml.safe_load(REAL_DRILL.read_text())]})
     return settings
-
-
-def call(platform: Settings, *args: str, kubeconfig: str = "") -> Done:
-    """Run the CLI in this process, because starting a subprocess takes almost a second."""
-    environment = {"TIPHYS_HOME": str(platform.home), "KUBECONFIG": kubeconfig}
-    result = CliRunner().invoke(cli, args, env=environment)
-    assert result.exception is None or isinstance(result.exception, SystemExit), result.exception
-    return Done(result.exit_code, result.stdout, result.stderr)
-
-
-@dataclass(frozen=True)
-class Done:
-    returncode: int
-    stdout: str
-    stderr: str
-
-
-def node(name: str, kind: str = "Pod", phase: str = "Succeeded", parent: str = "", **extra: Any) -> dict[str, Any]:
-    return {
-        "id": name,
-        "name": name,
-        "displayName": name,
-        "type": kind,
-        "phase": phase,
-        "templateName": "run",
-        "startedAt": STARTED,
-        **({"boundaryID": parent} if parent else {}),
-        **({"finishedAt": ENDED} if phase in ("Succeeded", "Failed", "Error") else {}),
-        **extra,
-    }
-
-
-def put_run(platform: Settings, name: str, phase: str, nodes: list[dict[str, Any]], **status: Any) -> None:
-    """Create or update a Workflow with the given status."""
-    body = {
-        "apiVersion": "argoproj.io/v1alpha1",
-        "kind": "Workflow",
-        "metadata": {"name": name, "namespace": "tiphys"},
-        "spec": {"workflowTemplateRef": {"name": DRILL.name}},
-    }
-    finished = {"finishedAt": ENDED} if phase in ("Succeeded", "Failed", "Error") else {}
-    by_id = {item["id"]: item for item in nodes}
-    full = {"status": {"phase": phase, "startedAt": STARTED, **finished, "nodes": by_id, **status}}
-
-    async def create_or_patch(kube: Kube) -> None:
-        if name not in [item["metadata"]["name"] for item in await kube.list("workflows", "tiphys")]:
-            await kube.create("workflows", body)
-        await kube.patch("workflows", name, full, "tiphys")
-
-    in_kube(platform.home, create_or_patch)
 
 
 def test_submit_creates_a_workflow_and_prints_only_the_requested_format(platform: Settings) -> None:

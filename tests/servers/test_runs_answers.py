@@ -17,7 +17,7 @@ import pytest
 from apiserver_help import ApiServer
 from gateway_help import create, in_kube, objects, workflows
 from http_help import Quiet, serving
-from test_runs import call, node, put_run
+from runs_cli_help import call, node, put_run
 
 from steps.errors import BadParameters
 from steps.kube.workflows import nodes_of, resume_patch, suspended_nodes

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from group_cluster import kube as kube  # Imported as a pytest fixture.
+from group_cluster import place as place  # Imported as a pytest fixture.
+from group_cluster import servers as servers  # Imported as a pytest fixture.
 from mysql_group import ROOT, Server
-from test_mysql_switch_primary import kube as kube  # Imported as a pytest fixture.
-from test_mysql_switch_primary import place as place  # Imported as a pytest fixture.
-from test_mysql_switch_primary import servers as servers  # Imported as a pytest fixture.
-from test_mysql_switch_primary import switch
+from switch_help import switch
 
 from steps.errors import Refused, Temporary, TimedOut
 from steps.faults.fault import FaultContext

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 from apiserver_help import ApiServer
 from click.testing import CliRunner
+from dead_letter_help import letter, run
 
 from steps.kube.client import Kube
 from steps.reap import step as reaping
@@ -18,27 +18,11 @@ from steps.reap.step import reap
 from tiphys.cli import cli
 from tiphys.runs.undelivered import lines
 
-GIVEN = {"cluster": "demo", "dry-run": True, "budget": 30.0, "part": 0.00001}
-DEFAULTS = {"fault": "crash", "dry-run": "false"}
-ARGUMENTS = {"cluster": "demo", "dry-run": "true", "budget": "30", "part": "0.00001", "fault": "crash"}
-
 
 @pytest.fixture
 def kube(own_api: ApiServer) -> Iterator[Kube]:
     with own_api.connect() as client:
         yield client
-
-
-def letter(name: str = "undelivered-1", **data: str) -> dict[str, Any]:
-    meta = {"name": name, "labels": {LABEL: "webhook"}}
-    entries = {"template": "t", "workflow": "t-key", "parameters": json.dumps(GIVEN), "defaults": json.dumps(DEFAULTS)}
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": {**entries, **data}}
-
-
-def run(name: str = "t-key", template: str = "t", **changed: str) -> dict[str, Any]:
-    parameters = [{"name": key, "value": value} for key, value in {**ARGUMENTS, **changed}.items()]
-    spec = {"workflowTemplateRef": {"name": template}, "arguments": {"parameters": parameters}}
-    return {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": name}, "spec": spec}
 
 
 def test_dead_letter_is_a_duplicate_only_if_the_identical_run_exists() -> None:

@@ -11,8 +11,8 @@ import mysql.connector
 import pytest
 from binlog_help import Archived, purge, sql
 from mysql_group import ROOT, THREE, mysql_group
+from reap_help import kube as kube  # Imported as a pytest fixture.
 from recovery_help import recover_into
-from test_drill_reap_worst import kube as kube  # Imported as a pytest fixture.
 from undo_help import live_cluster, run_undo, start_undo, work_tables
 from waiting import eventually
 

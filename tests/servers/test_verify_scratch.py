@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 from apiserver_help import ApiServer
 from book_help import make_book
+from scratch_help import NAMESPACE, claim, order, workflow
 
 from steps.errors import Refused, Temporary
 from steps.kube.client import Kube
@@ -21,10 +21,7 @@ from steps.parameters import CLUSTER_NAME
 from steps.reap import step as reaping
 from steps.reap.step import reap
 from steps.verify_backup import scratch_cluster as verify_scratch
-from steps.verify_backup.record import VerificationRequest
 from steps.verify_backup.scratch_cluster import LABEL, create_or_resume, orphans, remove, scratch_cluster, scratch_name
-
-NAMESPACE = "tiphys"
 
 
 @pytest.fixture
@@ -46,27 +43,6 @@ def clear(kube: Kube) -> None:
                 kube.patch(resource, found["metadata"]["name"], {"metadata": {"finalizers": []}})
             if kube.find(resource, found["metadata"]["name"]):
                 kube.delete(resource, found["metadata"]["name"], grace_seconds=0)
-
-
-def order(cluster: str = "demo", workflow: str = "verify-1", **more: Any) -> VerificationRequest:
-    scratch = scratch_name(cluster, workflow)
-    return VerificationRequest(workflow, NAMESPACE, cluster, "b", "s3://x", "full", "", scratch=scratch, **more)
-
-
-def workflow(kube: Kube, name: str, phase: str = "Running") -> str:
-    spec = {"entrypoint": "x", "templates": [{"name": "x", "container": {"image": "localhost/host:1"}}]}
-    created = kube.create(
-        "workflows",
-        {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": name}, "spec": spec},
-    )
-    kube.patch("workflows", name, {"status": {"phase": phase}})
-    return str(created["metadata"]["uid"])
-
-
-def claim(kube: Kube, name: str) -> None:
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    fields = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
-    kube.create("persistentvolumeclaims", fields)
 
 
 def names(kube: Kube, resource: str) -> set[str]:

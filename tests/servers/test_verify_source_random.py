@@ -8,13 +8,13 @@ import random
 import re
 
 import pytest
-import test_backup_property as tables
 from backup_server import lone_server, test_address
 from binlog_help import Archived, sql
 from mysql_group import MEMBER, REPLICATION, ROOT
+from random_schema_setup import REGRESSIONS, SEED, clear
 from random_schemas import RandomSchema
+from random_table_setup import LAX, SCHEMAS, create_tables, random_tables
 from random_tables import numbered
-from test_backup_random_schemas import REGRESSIONS, SEED, clear
 
 from steps.dumps.catalog import read_catalog
 from steps.dumps.layout import backup_prefix
@@ -56,10 +56,10 @@ def add_random_objects(server, connection, schema, numbers, utc=False):
     if utc:  # Force UTC, because an applier may recompute STORED columns in another time zone and get different values.
         statements = [re.sub(r"^(SET .*time_zone = )'[^']*'", r"\1'+00:00'", each) for each in statements]
     sql(server, *statements)
-    drawn = tables.random_tables(tuple(query(connection, COLLATIONS)))
-    query(connection, tables.LAX)
+    drawn = random_tables(tuple(query(connection, COLLATIONS)))
+    query(connection, LAX)
     named = [dataclasses.replace(each, name=numbered(each.name, number)) for number, each in enumerate(drawn, 1)]
-    return len(tables.create_tables(connection, schema, named))
+    return len(create_tables(connection, schema, named))
 
 
 def test_random_objects_from_the_backup_and_the_archive_equal_the_source(server, source, bucket, tmp_path, monkeypatch):
@@ -70,14 +70,14 @@ def test_random_objects_from_the_backup_and_the_archive_equal_the_source(server,
         shop, target = Archived([server], bucket), Target(scratch.address, ROOT)
         sql(server, *REGRESSIONS)
         sql(server, *OTHER_ENGINES)
-        count = add_random_objects(server, source, tables.SCHEMAS[1], range(4))
+        count = add_random_objects(server, source, SCHEMAS[1], range(4))
         name = shop.back_up()
         sql(scratch, f"DROP USER {REPLICATION.user}", "SET GLOBAL event_scheduler = OFF")
         dump = S3Source(bucket, backup_prefix(name))
         restore_from(dump, target, name=name, only=[], take_gtids=True, invisible_key=True)
         # Use the same settings as the sessions that create the random schemas.
         sql(scratch, SETTINGS, "SET GLOBAL innodb_strict_mode = OFF")
-        count += add_random_objects(server, source, tables.SCHEMAS[3], range(4, 8), utc=True)
+        count += add_random_objects(server, source, SCHEMAS[3], range(4, 8), utc=True)
         (backup,) = read_catalog(bucket).latest(shop.name, "tiphys")
         with shop.archiving():
             found = check_archive(bucket, backup, target, lambda: (shop.addresses, ROOT), CompareOptions(parallel=2))

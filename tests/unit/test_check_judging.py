@@ -10,7 +10,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from test_mysql_findings import GOOD
+from health_facts import GOOD
 
 from steps.check_cluster.examine import CheckedCluster
 from steps.check_cluster.step import NEVER, CheckClusterOutputs, failure, write_reports

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
+from statefulset_help import CLAIMS, names, stateful
 
 from tiphys.local.api.label_selectors import selects
 from tiphys.local.controllers import disruption, job, statefulset_plan
@@ -124,29 +125,6 @@ def test_pod_is_not_scheduled_until_its_claim_is_bound() -> None:
     assert place(wants, NODES, [], {"data-0": bound}).node == "node-1"
     leaving = bound | {"metadata": {"name": "data-0", "deletionTimestamp": "2026-11-21T12:00:00Z"}}
     assert "being deleted" in place(wants, NODES, [], {"data-0": leaving}).message
-
-
-def stateful(replicas: int, policy: str = "Parallel", **extra: Any) -> dict[str, Any]:
-    template = {"metadata": {"labels": {"app": "db"}}, "spec": {"containers": [{"name": "m", "image": "i"}]}}
-    spec = {
-        "replicas": replicas,
-        "serviceName": "db",
-        "podManagementPolicy": policy,
-        "selector": {"matchLabels": {"app": "db"}},
-        "template": template,
-        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"]}}],
-        **extra,
-    }
-    meta = {"name": "db", "namespace": "tiphys", "uid": "set", "generation": 3}
-    return {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": meta, "spec": spec}
-
-
-CLAIMS = {f"data-db-{n}" for n in range(9)}
-
-
-def names(found: statefulset_plan.Plan) -> tuple[list[str], list[str]]:
-    created = [item["metadata"]["name"] for item in found.create]
-    return created, [item["metadata"]["name"] for item, _ in found.delete]
 
 
 def member(number: int, owner: dict[str, Any], **extra: Any) -> dict[str, Any]:

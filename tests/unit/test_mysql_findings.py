@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
+from health_facts import GOOD, topology
+
 from steps.dumps.catalog import Backup, Catalog, Verification
 from steps.health.backup_status import backup_status, judge_backups, read_backups
 from steps.health.facts import Facts, OpenRestore, Queues, Route
@@ -12,34 +14,8 @@ from steps.health.finding import Finding, health
 from steps.health.judge import judge_facts
 from steps.health.members import judge_pods
 from steps.mysql.operator_work import PendingWork
-from steps.mysql.topology import Member, Topology
+from steps.mysql.topology import Topology
 from tiphys.runs.backups import omitted_lines
-
-
-def topology(*states: str, expected: int | None = None, version: str = "9.7.4") -> Topology:
-    members = tuple(
-        Member(f"u{i}", f"demo-{i}", 3306, state, "PRIMARY" if i == 0 else "SECONDARY", "9.7.4", f"demo-{i}")
-        for i, state in enumerate(states)
-    )
-    members = (*members[:-1], replace(members[-1], version=version))
-    primary = members[0] if members[0].state == "ONLINE" else None
-    return Topology("demo", expected or len(states), members, primary, True)
-
-
-WHOLE = topology("ONLINE", "ONLINE", "ONLINE")
-GOOD = Facts(
-    "demo",
-    "ONLINE",
-    3,
-    WHOLE,
-    2,
-    2,
-    writes=Route("u0"),
-    reads=Route("u1"),
-    queues={"demo-0": Queues(0, 0), "demo-1": Queues(0, 3)},
-    keyless=[],
-    errant={},
-)
 
 
 def bad(facts: Facts) -> dict[str, Finding]:

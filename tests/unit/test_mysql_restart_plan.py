@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from test_mysql_scale_plan import topology
+from topology_help import topology
 
 from steps.errors import BadParameters
 from steps.mysql.restart_plan import (

@@ -4,17 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from steps.mysql.topology import Member, Topology
+from topology_help import topology
+
 from steps.scale_cluster.plan import CurrentSize, plan
 from steps.scale_cluster.plan import describe as in_words
-
-
-def topology(*states: str, primary: int = 0, quorum: bool = True) -> Topology:
-    members = tuple(
-        Member(f"u{i}", f"demo-{i}", 3306, state, "PRIMARY" if i == primary else "SECONDARY", "9.7.4", f"demo-{i}")
-        for i, state in enumerate(states)
-    )
-    return Topology("demo", len(states), members if quorum else (), members[primary] if quorum else None, quorum)
 
 
 def current(count: int = 3, primary: int = 0, claims: tuple[str, ...] = ()) -> CurrentSize:

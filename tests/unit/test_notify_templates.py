@@ -2,7 +2,7 @@
 
 import pytest
 from engine_simulation import End, Play, World
-from test_overrides import RETRY, drill, manifests, play
+from rendered_templates import RETRY, drill, manifests, play
 
 from steps.reap.step import reap
 from workflows import api

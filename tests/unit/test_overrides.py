@@ -1,13 +1,10 @@
 """Tests of the rendered templates on a shared Argo controller that imposes its own defaults and restrictions."""
 
-from functools import cache
-from pathlib import Path
-
 import click
 import pytest
-import yaml
 from click.testing import CliRunner
-from engine_simulation import End, Play, World
+from engine_simulation import End
+from rendered_templates import RETRY, drill, manifests, play
 
 from steps import declare
 from steps.errors import Refused
@@ -15,36 +12,12 @@ from tiphys.runs.following import tree
 from tiphys.runs.logs import steps_with_pods
 from tiphys.runs.nodes import pod_name, rows
 
-MANIFESTS = Path(__file__).parents[2] / "manifests/base"
 YEAR = 365 * 86400
-RETRY = {"limit": 2, "retryPolicy": "Always"}
 # Taken from `allowedUserOverrideFields` in workflow/util/merge.go of Argo Workflows 4.1.2.
 ALLOWED_IF_STRICT = {
     *("arguments", "entrypoint", "shutdown", "suspend", "activeDeadlineSeconds", "priority", "ttlStrategy", "podGC"),
     *("volumeClaimGC", "archiveLogs", "workflowMetadata", "workflowTemplateRef", "metrics", "artifactGC"),
 }
-
-
-@cache
-def manifests(kind):
-    found = (yaml.load(file.read_text(), yaml.CSafeLoader) for file in sorted(MANIFESTS.glob("*/*.yaml")))
-    return {item["metadata"]["name"]: item for item in found if item["kind"] == kind}
-
-
-def play(template, ends, defaults=None, **values):
-    """Run a template with the controller's `templateDefaults`. `ends` maps each step name to its pods' result."""
-    world = World(limits={"tiphys/ConfigMap/tiphys-settings/max-concurrent-runs": 4})
-    world.manifests = list(manifests("WorkflowTemplate").values())
-    parameters = [{"name": name, "value": value} for name, value in {"cluster": "demo", **values}.items()]
-    spec = {"workflowTemplateRef": {"name": template}, "arguments": {"parameters": parameters}}
-    workflow = {"kind": "Workflow", "spec": {**spec, "templateDefaults": defaults or {}}}
-    return Play(world, workflow, lambda node, pod: ends.get(pod["spec"]["containers"][0]["command"][1], End())).go()
-
-
-def drill(defaults=None, approval="false", **ends):
-    preflight = End(outputs={"go": "true", "needs-approval": approval})
-    ends = {"drill-preflight": preflight, **{f"drill-{name}": end for name, end in ends.items()}}
-    return play("failover-drill", ends, defaults, fault="crash")
 
 
 def started(run):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 import pytest
-from test_typed_values import by_cli, by_step, by_webhook
+from typed_values_help import by_cli, by_step, by_webhook
 
 from steps.cli import main
 from steps.errors import BadParameters

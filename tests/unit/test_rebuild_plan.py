@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from test_controllers_decisions import CLAIMS, names, stateful
+from statefulset_help import CLAIMS, names, stateful
 
 from eventsources.triggerable import INTERNAL_LABEL, MANUAL_ONLY, triggerable
 from steps.binlogs.divergence import MemberComparison

@@ -5,11 +5,11 @@ from __future__ import annotations
 import io
 import json
 import random
-from pathlib import Path
 from typing import Any
 
 import pytest
 import zstandard
+from sample_dump import VECTOR
 
 from steps.dumps import layout
 from steps.dumps.ddl_reader import create_table, statements, table_shape
@@ -24,8 +24,6 @@ from steps.restore import step as restore
 from steps.restore.chunk_stream import ChunkRows, DamagedChunk, RowBatches
 from steps.restore.load_statements import load_statement
 from steps.restore.objects import _parse_account
-
-VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 
 
 def texts(sql: str) -> list[str]:

@@ -3,9 +3,10 @@
 from dataclasses import replace
 
 import pytest
-from test_restore_reading import VECTOR, FolderSource
+from sample_dump import VECTOR
 
 from steps.dumps.metadata import read_plan
+from steps.dumps.source import FolderSource
 from steps.dumps.source_settings import DEFAULTS, Plugin, SourceSettings
 from steps.errors import Refused
 from steps.mysql.innodbcluster import my_cnf

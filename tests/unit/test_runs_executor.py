@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
-from test_runs_views import run
+from run_nodes import run
 
 from tiphys.runs.log_lines import error_in, without_executor
 from tiphys.runs.logs import print_logs

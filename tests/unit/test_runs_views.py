@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 import yaml
 from rich.console import Console
+from run_nodes import STEPS, run
 
 from steps.parameters import CLUSTER_NAME, Parameter
 from tiphys.runs.arguments import parameter_errors
@@ -27,20 +28,10 @@ MANIFESTS = Path(__file__).parents[2] / "manifests/base/workflows"
 NOW = datetime(2026, 11, 21, 12, 0, 30, tzinfo=UTC)
 
 
-def run(*nodes: dict[str, Any], phase: str = "Running") -> dict[str, Any]:
-    by_id = {}
-    for order, given in enumerate(nodes):
-        item = {"type": "Pod", "phase": "Succeeded", "startedAt": f"2026-11-21T12:00:{order:02}Z", **given}
-        by_id[item["id"]] = {"displayName": item["id"], **item}
-    status = {"phase": phase, "startedAt": "2026-11-21T12:00:00Z", "nodes": by_id}
-    return {"metadata": {"name": "wf"}, "status": status}
-
-
 FORM = {
     "inputs": {"parameters": [{"name": "approve", "enum": ["YES", "NO"], "value": "NO"}]},
     "outputs": {"parameters": [{"name": "approve", "valueFrom": {"supplied": {}}}]},
 }
-STEPS = {"id": "wf", "type": "Steps", "phase": "Running"}
 
 
 def test_steps_are_nested_under_their_parent_in_start_order() -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from rich.console import Console
-from test_runs_views import STEPS, run
+from run_nodes import STEPS, run
 
 from tiphys.runs import following, step_messages
 from tiphys.runs.errors import NotFound

@@ -3,20 +3,14 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 import click
 import pytest
+from typed_values_help import by_cli, by_step, by_webhook
 
-from eventsources.triggerable import Runbook
-from sensors.runbooks import sensor
-from steps.cli import main
 from steps.errors import BadParameters
 from steps.mysql.innodbcluster import ClusterRequest, compare, my_cnf, new_cluster, release_of
-from steps.parameters import as_text, describe
 from steps.set_config.settings import parse
-from tiphys.local.events.triggers import EventRefused, trigger_workflows
-from tiphys.runs.arguments import errors_by_rules
 
 ACCEPTED = {
     "restore schemas": {" shop , crm,": "shop,crm", "`shop`, `a-b`": "shop,a-b"},
@@ -50,35 +44,6 @@ REFUSED = {
 def cases(table: dict[str, dict[str, str]]) -> pytest.MarkDecorator:
     rows = [(where, *pair) for where, values in table.items() for pair in values.items()]
     return pytest.mark.parametrize(("where", "typed", "expected"), rows)
-
-
-def option(where: str) -> Any:
-    step, name = where.split()
-    command = main.get_command(click.Context(main), step)
-    return next(param for param in command.params if f"--{name}" in param.opts)
-
-
-def by_step(where: str, typed: str) -> str:
-    return as_text(option(where).type_cast_value(click.Context(main), typed))
-
-
-def by_cli(where: str, typed: str) -> str:
-    rule = describe(option(where))
-    values = {rule.name: typed}
-    if errors := errors_by_rules({"metadata": {"name": "r"}}, values, {rule.name: rule}):
-        raise click.BadParameter(errors[0])
-    return values[rule.name]
-
-
-def by_webhook(where: str, typed: str) -> str:
-    rule = describe(option(where))
-    manifest = sensor([Runbook("r", (rule,))])
-    manifest["metadata"]["namespace"] = "tiphys"
-    try:
-        (fired,) = trigger_workflows([manifest], "runbooks", "r", {"header": {}, "body": {rule.name: typed}})
-    except EventRefused as error:
-        raise click.BadParameter(error.reason) from error
-    return str(fired.workflow["spec"]["arguments"]["parameters"][0]["value"])
 
 
 @cases(ACCEPTED)

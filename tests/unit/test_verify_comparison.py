@@ -5,7 +5,7 @@ from itertools import pairwise
 from xml.etree import ElementTree
 
 import pytest
-from test_verify_verdict import ORDER, judged
+from verify_results import ORDER, judged
 
 from steps.dumps.columns import Column
 from steps.dumps.key_ranges import KeyRange

@@ -1,0 +1,52 @@
+"""Runs the install commands against the shared API server, as if it belonged to a local platform."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from apiserver_help import ApiServer
+from click.testing import CliRunner, Result
+from overlay_help import copy_with_few_workflows
+
+from tiphys.cli import cli
+from tiphys.install import pack
+from tiphys.install.kube import Kube
+from tiphys.local.process.settings import Settings
+from tiphys.runs.api import Address, Cluster
+
+
+@pytest.fixture(scope="module")
+def settings(api: ApiServer) -> Settings:
+    # Copy the kubeconfig to another file name, so that the CLI treats the API server as a regular Kubernetes cluster.
+    (api.home / "cluster.json").write_text(api.settings.kubeconfig.read_text())
+    return api.settings
+
+
+@pytest.fixture(scope="module")
+def few_workflows(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return copy_with_few_workflows(tmp_path_factory.mktemp("small"))
+
+
+@pytest.fixture
+def small_pack(few_workflows: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Limit the install to a few workflows, which makes it several times faster."""
+    monkeypatch.setattr(pack, "folder", lambda: few_workflows)
+
+
+@pytest.fixture
+def kube(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Kube:
+    monkeypatch.setenv("TIPHYS_HOME", str(settings.home))
+    monkeypatch.setenv("KUBECONFIG", str(settings.home / "cluster.json"))
+    return Kube(Cluster(Address(settings.home / "cluster.json", None, "tiphys")), "tiphys")
+
+
+def run(*args: str, code: int = 0, stdin: str = "") -> Result:
+    done = CliRunner().invoke(cli, args, input=stdin)
+    assert done.exit_code == code, (done.exit_code, done.output[-2000:], done.exception)
+    return done
+
+
+def install(*args: str, **extra: Any) -> str:
+    return run("install", "--no-wait", "--skip-checks", *args, **extra).output

@@ -1,0 +1,32 @@
+"""Runs the rendered templates in the engine simulation."""
+
+from functools import cache
+from pathlib import Path
+
+import yaml
+from engine_simulation import End, Play, World
+
+MANIFESTS = Path(__file__).parents[2] / "manifests/base"
+RETRY = {"limit": 2, "retryPolicy": "Always"}
+
+
+@cache
+def manifests(kind):
+    found = (yaml.load(file.read_text(), yaml.CSafeLoader) for file in sorted(MANIFESTS.glob("*/*.yaml")))
+    return {item["metadata"]["name"]: item for item in found if item["kind"] == kind}
+
+
+def play(template, ends, defaults=None, **values):
+    """Run a template with the controller's `templateDefaults`. `ends` maps each step name to its pods' result."""
+    world = World(limits={"tiphys/ConfigMap/tiphys-settings/max-concurrent-runs": 4})
+    world.manifests = list(manifests("WorkflowTemplate").values())
+    parameters = [{"name": name, "value": value} for name, value in {"cluster": "demo", **values}.items()]
+    spec = {"workflowTemplateRef": {"name": template}, "arguments": {"parameters": parameters}}
+    workflow = {"kind": "Workflow", "spec": {**spec, "templateDefaults": defaults or {}}}
+    return Play(world, workflow, lambda node, pod: ends.get(pod["spec"]["containers"][0]["command"][1], End())).go()
+
+
+def drill(defaults=None, approval="false", **ends):
+    preflight = End(outputs={"go": "true", "needs-approval": approval})
+    ends = {"drill-preflight": preflight, **{f"drill-{name}": end for name, end in ends.items()}}
+    return play("failover-drill", ends, defaults, fault="crash")

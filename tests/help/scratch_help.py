@@ -1,0 +1,32 @@
+"""Requests, Workflows and volume claims for tests of scratch clusters."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steps.kube.client import Kube
+from steps.verify_backup.record import VerificationRequest
+from steps.verify_backup.scratch_cluster import scratch_name
+
+NAMESPACE = "tiphys"
+
+
+def order(cluster: str = "demo", workflow: str = "verify-1", **more: Any) -> VerificationRequest:
+    scratch = scratch_name(cluster, workflow)
+    return VerificationRequest(workflow, NAMESPACE, cluster, "b", "s3://x", "full", "", scratch=scratch, **more)
+
+
+def workflow(kube: Kube, name: str, phase: str = "Running") -> str:
+    spec = {"entrypoint": "x", "templates": [{"name": "x", "container": {"image": "localhost/host:1"}}]}
+    created = kube.create(
+        "workflows",
+        {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": name}, "spec": spec},
+    )
+    kube.patch("workflows", name, {"status": {"phase": phase}})
+    return str(created["metadata"]["uid"])
+
+
+def claim(kube: Kube, name: str) -> None:
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    fields = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}
+    kube.create("persistentvolumeclaims", fields)

@@ -1,0 +1,31 @@
+"""Rules for the test suite itself."""
+
+import ast
+from collections.abc import Iterator
+from pathlib import Path
+
+TESTS = Path(__file__).parents[1]
+
+
+def imported_modules(path: Path) -> Iterator[str]:
+    """Yield each part of the names of the modules that a file imports."""
+    for node in ast.walk(ast.parse(path.read_text())):
+        if isinstance(node, ast.Import):
+            for alias in node.names:
+                yield from alias.name.split(".")
+        elif isinstance(node, ast.ImportFrom):
+            yield from (node.module or "").split(".")
+            if node.level or (node.module or "").split(".")[0] == TESTS.name:
+                yield from (alias.name for alias in node.names)
+
+
+def test_no_file_imports_a_test_file_or_a_conftest():
+    files = sorted(TESTS.rglob("*.py"))
+    forbidden = {path.stem for path in files if path.stem.startswith("test_")} | {"conftest"}
+    found = [
+        f"{path.relative_to(TESTS)} imports {module}"
+        for path in files
+        for module in imported_modules(path)
+        if module in forbidden
+    ]
+    assert not found, "Move shared code to a module in tests/help."
