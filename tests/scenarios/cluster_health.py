@@ -10,7 +10,9 @@ from typing import Any
 from platform_run import Platform
 
 from steps.clients.kube.pods import is_ready, name_of, why_not_ready
+from steps.clients.mysql.connection import SERVER_PORT, query, session
 from steps.cluster.credentials import root_credentials
+from steps.cluster.locks import cluster_lock
 from steps.cluster.topology import Topology, read_topology
 from steps.cluster.waiting import read_cluster
 from steps.core.polling import poll
@@ -81,3 +83,16 @@ def _short(line: str) -> str:
     known = ("time", "level", "part", "logger", "event")
     rest = " ".join(f"{key}={value}" for key, value in fields.items() if key not in known)
     return f"{str(fields.get('time'))[11:19]} {fields.get('event')} {rest}"[:240]
+
+
+def ledgers(platform: Platform, cluster: str) -> list[Any]:
+    """Query for the schema that holds a drill's test writes. The result is empty once the schema has been dropped."""
+    primary = topology(platform, cluster).primary
+    assert primary is not None
+    credentials = root_credentials(platform.kube, platform.kube.cluster(cluster))
+    with session(primary.address, SERVER_PORT, credentials) as connection:
+        return query(connection, "SHOW SCHEMAS LIKE 'tiphys'")
+
+
+def lock_of(platform: Platform, cluster: str) -> cluster_lock.ClusterLock | None:
+    return cluster_lock.read(platform.kube.cluster(cluster))

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from platform_run import wait_for
-from test_restore_point_in_time import Shop, connect
+from shop_writers import Shop, connect
 
 from steps.backups.binlogs.replay.channel import executed
 from steps.clients.mysql.connection import query

@@ -10,9 +10,10 @@ from pathlib import Path
 import pytest
 from book_help import make_book
 from roles_help import allows, documents, may, roles_of
-from test_verify_scratch import NAMESPACE, claim, create_or_resume, order, workflow
+from scratch_help import NAMESPACE, claim, order, workflow
 
 from steps.backups.scratch import cluster as scratch_cluster
+from steps.backups.scratch.cluster import create_or_resume
 from steps.clients.kube.client import CLUSTER_WIDE, RESOURCES, Kube
 from steps.cluster.spec.innodbcluster import ClusterRequest, new_cluster
 from steps.core.runbook import runbook_modules

@@ -10,7 +10,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
-from test_mysql_findings import GOOD
+from health_facts import GOOD
 
 from steps.backups.status.backups import BackupStatus
 from steps.clients.mysql import option_file

@@ -5,11 +5,11 @@ from __future__ import annotations
 import io
 import json
 import random
-from pathlib import Path
 from typing import Any
 
 import pytest
 import zstandard
+from sample_dump import VECTOR
 
 from steps.backups.dumps import layout
 from steps.backups.dumps.ddl_reader import create_table, statements, table_shape
@@ -24,8 +24,6 @@ from steps.clients.mysql.connection import Credentials
 from steps.cluster.topology import Member, Topology, View
 from steps.core.errors import Temporary
 from steps.core.log import Progress
-
-VECTOR = Path(__file__).parents[1] / "data" / "mysqlsh-dump"
 
 
 def texts(sql: str) -> list[str]:

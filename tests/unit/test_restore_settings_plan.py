@@ -3,9 +3,10 @@
 from dataclasses import replace
 
 import pytest
-from test_restore_reading import VECTOR, FolderSource
+from sample_dump import VECTOR
 
 from steps.backups.dumps.metadata import read_plan
+from steps.backups.dumps.source import FolderSource
 from steps.backups.dumps.source_settings import DEFAULTS, Plugin, SourceSettings
 from steps.backups.loading.settings_plan import new_cluster_settings, settings_to_deploy, startup_conflicts
 from steps.cluster.spec.innodbcluster import my_cnf
